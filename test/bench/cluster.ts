@@ -5,12 +5,24 @@
 import { readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { ClientOptions, RaftClient } from "../../src/index.ts";
+import { systemEntropy } from "../../src/base/os/entropy.ts";
+import { formatKeyFile } from "../../src/network/transport/key-file.ts";
+import { generateKey } from "../../src/network/transport/key.ts";
 import { ProcessFixture } from "../support/e2e/process-fixture.ts";
 import { EtcdEndpoint } from "../support/etcd/etcd-fixture.ts";
 import { type BenchHost, LOOPBACK_HOST } from "./network.ts";
 
 /** The bearer token of a benchmark cluster's HTTP API. */
 export const HTTP_TOKEN = "token-of-the-benchmark-cluster";
+
+/**
+ * The reason why the leader serves the clients. Only a cluster in network namespaces has a choice.
+ *
+ * - "insecure": all nodes have `--insecure`.
+ * - "key": the cluster has a key.
+ * - "default": it has neither. The last node has `--insecure`, so that any client can read the log.
+ */
+export type BenchAccess = "insecure" | "key" | "default";
 
 /** Options for starting a benchmark cluster. */
 export interface BenchClusterOptions {
@@ -22,6 +34,8 @@ export interface BenchClusterOptions {
   readonly etcdPorts?: readonly number[];
   /** The path of the executable to run. Defaults to the build of this checkout. */
   readonly executable?: string | undefined;
+  /** Defaults to "insecure". */
+  readonly access?: BenchAccess;
 }
 
 /** A cluster of node processes. Its commands and clients run on the benchmark's own host. */
@@ -49,14 +63,21 @@ export class BenchCluster extends ProcessFixture {
   static start(
     directory: string,
     hosts: readonly BenchHost[],
-    { httpPorts, etcdPorts, executable }: BenchClusterOptions,
+    { httpPorts, etcdPorts, executable, access = "insecure" }: BenchClusterOptions,
   ): BenchCluster {
     const cluster = new BenchCluster(hosts, executable);
+    if (access !== "insecure") cluster.env["RAFT_INSECURE"] = "";
+    if (access === "key") {
+      const keyFile = (cluster.env["RAFT_KEY_FILE"] = join(cluster.directory, "bench.key"));
+      const key = generateKey(cluster.cluster, systemEntropy);
+      writeFileSync(keyFile, formatKeyFile(key), { mode: 0o600 });
+    }
     for (const [i, { address, wrapper }] of hosts.entries()) {
       const id = String(i + 1);
       const args = ["up", "--id", id, "--size", String(hosts.length)];
       args.push("--data-dir", join(directory, cluster.cluster, id));
       if (cluster.isLoopback) args.push("--mtu", "1200");
+      if (access === "default" && i === hosts.length - 1) args.push("--insecure");
       if (etcdPorts !== undefined) {
         const server = new EtcdEndpoint(etcdPorts[i]!, () => cluster.node(i + 1), address);
         cluster.servers.push(server);

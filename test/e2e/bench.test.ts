@@ -73,6 +73,18 @@ describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, (
     for (const { samples } of results) expect(samples[0]!.operations).toBeGreaterThan(0);
   });
 
+  it("compares the access modes, with sessions and with ten clients", async () => {
+    const flags = ["--against=with-key,member,stranger", "--warm-up=0.01", "--api=log"];
+    const loads = ["--outstanding=1", "--clients=20"];
+    const { results } = await runBenchmark<ComparisonReport>(...flags, ...loads);
+    expect(results.map(({ system, rows }) => `${system} ${rows[0]!.load.clients}`)).toEqual(
+      [1, 10, 20].flatMap((clients) =>
+        ["raft", "with-key", "member", "stranger"].map((system) => `${system} ${clients}`),
+      ),
+    );
+    for (const { samples } of results) expect(samples[0]!.operations).toBeGreaterThan(0);
+  });
+
   it.skipIf(noEtcdClientReason !== null)("compares ranges of keys with a history", async () => {
     const flags = ["--against=etcd", "--warm-up=0.01", "--outstanding=1", "--call=range"];
     const { results } = await runBenchmark<ComparisonReport>(...flags, "--versions=3");

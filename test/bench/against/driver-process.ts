@@ -106,14 +106,19 @@ export class DriverProcess extends RunningProcess {
     });
   }
 
-  /** Starts a client process. A Go client also fills the store and starts the watchers. */
+  /**
+   * Starts a client process. A Go client also fills the store and starts the watchers.
+   *
+   * @param wrapper - The command that runs the client on another host than the clients' own.
+   */
   static async start(
     { defer, signal }: ScenarioContext,
     options: DriverOptions,
     env = process.env,
+    wrapper: readonly string[] = [],
   ): Promise<DriverProcess> {
     signal.throwIfAborted();
-    const [program, ...args] = commandOf(options);
+    const [program = "", ...args] = [...wrapper, ...commandOf(options)];
     const driver = new DriverProcess(spawn(program, [...args, JSON.stringify(options)], { env }));
     defer(() => driver.kill());
     if (options.client === "go" && options.keys > 0) await driver.request(FILL_REQUEST);

@@ -52,7 +52,10 @@ export interface Selection {
   readonly apis: readonly Api[];
   readonly calls: readonly Load["call"][];
   readonly outstanding: readonly number[];
-  /** The number of clients in an additional row for the log in Bun, or 0 for no such row. */
+  /**
+   * The number of clients in an additional row for the log in Bun, or 0 for no such row. A further
+   * row has as many writes in flight from only one client for each connection.
+   */
   readonly clients: number;
 }
 
@@ -82,7 +85,7 @@ export const GROWTH_STEPS: readonly Partial<Setup & Pick<Load, "call">>[] = [
  * connections slowed the other systems down: etcd lost a fifth of its throughput with 10, and two
  * fifths with 100.
  */
-const MAX_CONNECTIONS = 10;
+export const MAX_CONNECTIONS = 10;
 /** The number of entries per request in the batched HTTP load. The limit of etcd is 128. */
 const HTTP_BATCH_ENTRIES = 100;
 
@@ -107,6 +110,8 @@ function loadsOf(api: Api, selection: Selection): readonly Load[] {
     };
     const loads = selection.outstanding.map((count) => load(count, api === "http" ? count : 1));
     if (api === "http") loads.push(load(HTTP_BATCH_ENTRIES, 1));
+    if (api === "log" && selection.clients > MAX_CONNECTIONS)
+      loads.push(load(selection.clients, MAX_CONNECTIONS));
     if (api === "log" && selection.clients > 0)
       loads.push(load(selection.clients, selection.clients));
     return loads;
@@ -124,9 +129,11 @@ export function formatSetup({ nodes, keys, versions = 1, watchers, size }: Setup
 /** Formats the work of a row, such as "client.kv put (Bun), 64 in flight". */
 export function formatWork({ api, load }: Row): string {
   const call = APIS[api].data === "log" ? "append" : load.call;
-  const amount =
-    load.clients > 1
-      ? formatCount(load.clients, "client")
-      : `${formatNumber(load.outstanding)} in flight`;
+  const amount = [
+    ...(load.clients > 1 ? [formatCount(load.clients, "client")] : []),
+    ...(load.clients === 1 || load.clients < load.outstanding
+      ? [`${formatNumber(load.outstanding)} in flight`]
+      : []),
+  ].join(", ");
   return `${APIS[api].label} ${call} (${APIS[api].runtime}), ${amount}`;
 }

@@ -1,7 +1,8 @@
 /** Runs raft for a comparison, with default settings. */
 import { execFileSync } from "node:child_process";
+import { executable as ownExecutable } from "../../support/e2e/process-fixture.ts";
 import { until } from "../../support/e2e/wait.ts";
-import { type BenchCluster, HTTP_TOKEN } from "../cluster.ts";
+import { type BenchAccess, type BenchCluster, HTTP_TOKEN } from "../cluster.ts";
 import { freePorts } from "../free-ports.ts";
 import { startStore } from "../kv/start-store.ts";
 import type { ScenarioContext } from "../scenario.ts";
@@ -70,16 +71,48 @@ export function raftSystem(name: string, executable: string, library: string): C
   };
 }
 
+/**
+ * The other ways in which a client gets access to this build's log. In the system "raft", it calls
+ * nodes with `--insecure` from a machine without a member.
+ */
+export const ACCESS_MODES: readonly ComparedSystem[] = [
+  accessSystem("with-key", "a cluster key", "key", null),
+  accessSystem("member", "no key, and the client on a follower's machine", "default", 2),
+  accessSystem("stranger", "no key, and the client on a machine without a member", "default", null),
+];
+
+/** @param clientNodeId - The node on whose host the client runs, or null for the clients' host. */
+function accessSystem(
+  name: string,
+  description: string,
+  access: BenchAccess,
+  clientNodeId: number | null,
+): ComparedSystem {
+  return {
+    ...raftSystem(name, ownExecutable, LIBRARY),
+    description,
+    async start(context, setup, apis) {
+      if (!apis.includes("log")) return [];
+      const cluster = await context.startCluster({ nodes: setup.nodes, access });
+      const options = { ...setup, client: "log", library: LIBRARY } as const;
+      const host = clientNodeId === null ? undefined : cluster.hosts[clientNodeId - 1];
+      // The first node leads, because it has neither the client nor `--insecure`.
+      return [await deploy(context, cluster, 1, "log", options, host?.wrapper)];
+    },
+  };
+}
+
 async function deploy(
   context: ScenarioContext,
   cluster: BenchCluster,
   leaderId: number,
   api: Api,
   options: DriverOptions,
+  wrapper?: readonly string[],
 ): Promise<Deployment> {
   const isRestored = async () => {
     if ((await cluster.leader()).id === leaderId) return true;
-    context.reportProgress(`there was an election; making node ${leaderId} the leader again`);
+    context.reportProgress(`another node leads; making node ${leaderId} the leader`);
     await cluster
       .administer(["transfer-leader", String(leaderId)])
       .catch((error: unknown) => context.reportProgress(String(error)));
@@ -87,7 +120,7 @@ async function deploy(
   };
   return {
     apis: [api],
-    driver: await DriverProcess.start(context, options, cluster.env),
+    driver: await DriverProcess.start(context, options, cluster.env, wrapper),
     hosts: cluster.hosts,
     pids: leaderFirst(cluster.pids, leaderId - 1),
     restoreLeader: async () => void (await until(`node ${leaderId} is the leader`, isRestored)),

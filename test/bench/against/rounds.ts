@@ -2,6 +2,8 @@
  * Measures the rows of one setup. All systems run at the same time and take turns in short rounds,
  * so that a change in the machine's speed affects all of them.
  */
+import { seededRandom } from "../../../src/base/random.ts";
+import { shuffled } from "../../../src/teaching/simulator/random-streams.ts";
 import { measureCosts, measureSyscalls, noSyscallsReason, sum } from "../costs.ts";
 import { childPids, processUse } from "../process-use.ts";
 import type { ScenarioContext } from "../scenario.ts";
@@ -58,12 +60,15 @@ export async function runRounds(
   options: RoundOptions,
   results: Series[],
 ): Promise<number> {
-  const turns = await startSystems(context, rows, options.systems);
-  results.push(...turns.map(({ series }) => series));
+  const turnsByLoad = await startSystems(context, rows, options.systems);
+  const random = seededRandom(1);
+  results.push(...turnsByLoad.flat().map(({ series }) => series));
   let verified = 0;
   const runRound = async (name: string, seconds: number, measure: typeof takeSample) => {
     context.reportProgress(name);
-    for (const turn of turns.filter(({ series }) => series.failure === null)) {
+    // No system may always follow the same other system, whose background work could slow it down.
+    const order = turnsByLoad.flatMap((turns) => shuffled(random, turns));
+    for (const turn of order.filter(({ series }) => series.failure === null)) {
       const {
         deployment: { driver, restoreLeader },
         load,
@@ -85,8 +90,6 @@ export async function runRounds(
         context.reportProgress(`FAILED: ${series.failure}`);
       }
     }
-    // No system may always follow the same other system, whose background work could slow it down.
-    turns.reverse();
   };
   await runRound("warming up", options.warmUpSeconds, async (_, run) => void (await run()));
   for (let round = 1; round <= options.rounds; round++)
@@ -96,12 +99,12 @@ export async function runRounds(
   return verified;
 }
 
-/** Returns the turns of one round. Turns with the same load are consecutive. */
+/** Returns the turns of one round, in one group for each load. */
 async function startSystems(
   context: ScenarioContext,
   allRows: readonly Row[],
   systems: readonly ComparedSystem[],
-): Promise<Turn[]> {
+): Promise<Turn[][]> {
   const apis = allRows.map(({ api }) => api);
   const started: { system: string; deployment: Deployment }[] = [];
   // Start one system at a time, because an overloaded machine causes elections.
@@ -111,7 +114,7 @@ async function startSystems(
     context.reportProgress(`${system.name} is ready`);
   }
   const groups = Map.groupBy(allRows, ({ load }) => JSON.stringify(load));
-  return [...groups.values()].flatMap((group) =>
+  return [...groups.values()].map((group) =>
     started.flatMap(({ system, deployment }) => {
       const rows = group.filter(({ api }) => deployment.apis.includes(api));
       const series = { system, rows, samples: [], syscalls: NaN, failure: null };

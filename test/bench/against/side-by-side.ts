@@ -6,9 +6,12 @@
  *     npm run bench -- --against etcd                                         The whole table
  *     npm run bench -- --against etcd --api kv --call put --outstanding 64    One row
  *     npm run bench -- --against etcd --growth                                Larger setups
+ *     npm run bench -- --against with-key,member,stranger                     The access modes
  *
  *     --against LIST      Systems to compare with: etcd, nats, or nats-sync (NATS that syncs
- *                         before it acknowledges). NATS is compared only with the log.
+ *                         before it acknowledges). NATS is compared only with the log. So are
+ *                         raft's other access modes: with-key, member (no key, and the client on
+ *                         a follower's machine) and stranger (no key, and on another machine).
  *     --before FILE       Also measure this executable
  *     --before-client FILE  The client library for --before, such as src/index.ts in its
  *                         checkout (default: the library of this checkout). That library is
@@ -19,7 +22,8 @@
  *                         range reads the first 100 keys, and only through the etcd API.
  *     --outstanding LIST  Operations in flight from a single client (default: 1,64,1000)
  *     --clients N         Also append with N clients in Bun on ten connections, with one entry in
- *                         flight each (default: 1000, or none with --outstanding or --growth)
+ *                         flight each, and with ten clients that have N entries in flight in all
+ *                         (default: 1000, or none with --outstanding or --growth)
  *     --http              Compare appends over HTTP instead (etcd only). --outstanding then counts
  *                         connections. A last load sends 100 entries per request.
  *     --nodes N           Members of each cluster (default: 3; NATS allows at most 5)
@@ -80,7 +84,7 @@ import {
   planRows,
   type Row,
 } from "./plan.ts";
-import { raftSystem } from "./raft.ts";
+import { ACCESS_MODES, raftSystem } from "./raft.ts";
 import { runRounds, type Series } from "./rounds.ts";
 import type { ComparedSystem } from "./system.ts";
 import { BENCH } from "../../../src/bench/commands/options.ts";
@@ -234,7 +238,9 @@ function parseFlags(args: readonly string[], directory: string) {
 function selectSystems(flags: Flags): readonly ComparedSystem[] {
   const { against, before, "before-client": beforeLibrary = LIBRARY, http, growth } = flags;
   const known =
-    http === true ? [etcdOverHttp] : [etcd, ...(growth === true ? [] : [nats, natsSynced])];
+    http === true
+      ? [etcdOverHttp]
+      : [etcd, ...(growth === true ? [] : [nats, natsSynced, ...ACCESS_MODES])];
   const names = parseNames(
     "--against",
     against,

@@ -1,6 +1,6 @@
 /** Reads the recorded comparisons, and selects the measurements for the table and the chart. */
 import { readDocument } from "../../support/guides.ts";
-import { type Api, APIS } from "../against/plan.ts";
+import { type Api, APIS, MAX_CONNECTIONS } from "../against/plan.ts";
 import type { Sample } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
 import type { BenchReport } from "../report.ts";
@@ -20,6 +20,8 @@ export interface ShownWrites {
   readonly samples: readonly (readonly Sample[])[];
   /** The rounds with `MANY_CLIENTS`, or null if that load was not measured. */
   readonly manyClients: readonly Sample[] | null;
+  /** The rounds with as many writes in flight from `MAX_CONNECTIONS` clients, or null. */
+  readonly fewClients: readonly Sample[] | null;
 }
 
 /** Reads one of the two comparisons in this folder. */
@@ -63,12 +65,12 @@ export function selectWrites({ results, versions }: ComparisonReport): readonly 
       return found.samples;
     });
     // Another system has only one API, whichever of raft's APIs its row is compared with.
-    const manyClients = series.find(({ rows }) =>
-      rows.some(
-        (row) => row.load.clients === MANY_CLIENTS && (system !== "raft" || row.api === api),
-      ),
-    );
-    return { label, system, api, samples, manyClients: manyClients?.samples ?? null };
+    const withClients = (clients: number) =>
+      series.find(({ rows }) =>
+        rows.some((row) => row.load.clients === clients && (system !== "raft" || row.api === api)),
+      )?.samples ?? null;
+    const [manyClients, fewClients] = [withClients(MANY_CLIENTS), withClients(MAX_CONNECTIONS)];
+    return { label, system, api, samples, manyClients, fewClients };
   };
   const measured = new Set(results.flatMap(({ rows }) => rows.map(({ api }) => api)));
   const apis = (Object.keys(APIS) as Api[]).filter((api) => measured.has(api));

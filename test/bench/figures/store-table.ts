@@ -22,9 +22,11 @@ const ROWS: readonly StoreRow[] = [
   fullStoreRow("Peak memory", "peak memory"),
   fullStoreRow("Time to fill", "fill"),
   fullStoreRow("Written per member", "written per member"),
-  fullStoreRow("Longest pause during the fill", "longest pause in fill"),
-  fullStoreRow("Longest pause when all keys are deleted", "longest pause in deletion"),
-  fullStoreRow("Longest pause when they are then compacted", "longest pause in compaction"),
+  fullStoreRow("Longest read during the fill", "longest pause in fill"),
+  fullStoreRow("Longest read when all keys are deleted", "longest pause in deletion"),
+  fullStoreRow("Longest write when all keys are deleted", "longest write in deletion"),
+  fullStoreRow("Longest read when they are then compacted", "longest pause in compaction"),
+  fullStoreRow("Longest write when they are then compacted", "longest write in compaction"),
   ["CPU time that an idle store adds to log appends", "kv-idle", "CPU added"],
 ];
 

@@ -2,7 +2,7 @@
 import { readDocument } from "../../support/guides.ts";
 import { median } from "../../support/quantile.ts";
 import { costPerOperation, cpuSecondsOf, rateOf, ratiosOf } from "../against/comparison.ts";
-import { APIS, formatSetup, formatWork, type Row } from "../against/plan.ts";
+import { APIS, formatSetup, formatWork, MAX_CONNECTIONS, type Row } from "../against/plan.ts";
 import type { Sample, Series } from "../against/rounds.ts";
 import type { ComparisonReport } from "../against/side-by-side.ts";
 import {
@@ -83,12 +83,13 @@ function writesTable(report: ComparisonReport): Table {
     [
       "Writes in flight",
       ...SHOWN_IN_FLIGHT.map(formatRounded),
+      `${formatRounded(MANY_CLIENTS)} from ${MAX_CONNECTIONS} clients`,
       `${formatRounded(MANY_CLIENTS)} clients`,
     ],
-    ...selectWrites(report).map(({ label, samples, manyClients }) => [
+    ...selectWrites(report).map(({ label, samples, fewClients, manyClients }) => [
       label,
       ...samples.map(formatSpeed),
-      manyClients === null ? "-" : formatSpeed(manyClients),
+      ...[fewClients, manyClients].map((each) => (each === null ? "-" : formatSpeed(each))),
     ]),
   ];
 }

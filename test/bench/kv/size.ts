@@ -25,6 +25,8 @@ export const KEYS = Number(process.env["RAFT_BENCH_KEYS"] ?? 800_000);
 const PREFIX = "/registry/";
 const KEY_BYTES = PREFIX.length + 10;
 const ALL_KEYS = { key: Buffer.from(PREFIX), range_end: Buffer.from("/registry0") };
+/** A write outside the counted keys. */
+const PROBE_PUT = { key: Buffer.from("/probe") };
 const MAX_TXN_PUTS = 100;
 const MAX_TXN_BYTES = 200_000;
 const TXNS_IN_FLIGHT = 8;
@@ -88,12 +90,13 @@ async function measure(
     store.pidsOf(member).reduce((sum, pid) => sum + processUse(pid).rssPeakBytes, 0) / 1e6;
   let peakMb = 0;
   const phase = async (name: string, expectedKeys: number, work: () => Promise<unknown>) => {
-    const { seconds, pauseMs, lost } = await probeDuring(store.addresses, async () => {
+    const { seconds, pauseMs, writeMs, lost } = await probeDuring(store.addresses, async () => {
       await work();
       for (const each of clients) await untilCount(each, expectedKeys);
     });
     add(name, seconds, "s");
     add(`longest pause in ${name}`, pauseMs, "ms");
+    add(`longest write in ${name}`, writeMs, "ms");
     add(`leases lost in ${name}`, lost, "leases");
     peakMb = Math.max(peakMb, ...clients.map((_, member) => peakMbOf(member)));
   };
@@ -155,19 +158,28 @@ async function untilCount(client: GrpcClient, keys: number): Promise<void> {
   await until(`port ${client.port} has ${keys} keys`, hasCount, TIMEOUT_MS);
 }
 
-/** Reads from each member, and holds a lease with a TTL of 2 s on each, while `work` runs. */
+/** Reads from each member, writes to it and holds a lease with a TTL of 2 s, while `work` runs. */
 async function probeDuring(addresses: readonly Address[], work: () => Promise<void>) {
   const clients = addresses.map((address) => new GrpcClient(address));
-  const result = { seconds: 0, pauseMs: 0, lost: 0 };
+  const result = { seconds: 0, pauseMs: 0, writeMs: 0, lost: 0 };
   const done = new AbortController();
-  const probe = async (client: GrpcClient) => {
+  const probe = async (figure: "pauseMs" | "writeMs", call: () => Promise<unknown>) => {
     while (!done.signal.aborted) {
       const sentMs = performance.now();
-      await client.call("KV/Range", { key: ALL_KEYS.key, serializable: true }, TIMEOUT_MS);
-      result.pauseMs = Math.max(result.pauseMs, performance.now() - sentMs);
+      await call();
+      result[figure] = Math.max(result[figure], performance.now() - sentMs);
       await sleep(PROBE_INTERVAL_MS);
     }
   };
+  const read = (client: GrpcClient) =>
+    client.call("KV/Range", { key: ALL_KEYS.key, serializable: true }, TIMEOUT_MS);
+  // A server gives a write up after some seconds, so the time counts until an attempt succeeds.
+  const write = (client: GrpcClient) =>
+    until(
+      "a write succeeds",
+      () => client.call("KV/Put", PROBE_PUT, TIMEOUT_MS).catch(() => null),
+      TIMEOUT_MS,
+    );
   const hold = async (client: GrpcClient, id: string) => {
     while (!done.signal.aborted) {
       await sleep(RENEWAL_INTERVAL_MS, null, { signal: done.signal }).catch(() => {});
@@ -189,7 +201,11 @@ async function probeDuring(addresses: readonly Address[], work: () => Promise<vo
     });
     await Promise.all([
       working,
-      ...clients.flatMap((each, i) => [probe(each), hold(each, leases[i]!.ID)]),
+      ...clients.flatMap((each, i) => [
+        probe("pauseMs", () => read(each)),
+        probe("writeMs", () => write(each)),
+        hold(each, leases[i]!.ID),
+      ]),
     ]);
     return result;
   } finally {
@@ -200,8 +216,8 @@ async function probeDuring(addresses: readonly Address[], work: () => Promise<vo
 
 async function startRaft(context: ScenarioContext, pairBytes: number): Promise<SizedStore> {
   const { cluster, servers } = await startStore(context);
-  // Leave room for the leases of the probes.
-  const quotaMb = Math.ceil((KEYS * (pairBytes + OVERHEAD_BYTES) + 10_000) / 1e6);
+  // Leave room for the leases and the writes of the probes.
+  const quotaMb = Math.ceil((KEYS * (pairBytes + OVERHEAD_BYTES) + 10_000_000) / 1e6);
   if (1e6 * quotaMb > SIZE_LIMITS.defaultQuotaBytes)
     await cluster.administer(["kv", "quota", `${quotaMb}MB`]);
   return {
