@@ -206,6 +206,18 @@ describe("Gatekeeper without a cluster key", () => {
     expect(served(...hosts)).toEqual(["10.0.0.2", "192.168.56.2"]);
   });
 
+  it("refuses an address from the moment at which its member no longer reports it", () => {
+    const node = nodeAt(2);
+    const { peers, served } = setUp({ nodes: [node] });
+    const { hello } = node.remote;
+    peers.handleAddressHints(hello, [
+      { bootId: hello.bootId, address: { host: OUTSIDER, port: 1 } },
+    ]);
+    expect(served(OUTSIDER)).toEqual([OUTSIDER]);
+    peers.handleAddressHints(hello, []);
+    expect(served(OUTSIDER)).toEqual([]);
+  });
+
   it("ignores the hints of a node that only has a member's ID", () => {
     const { peers, served } = setUp({ nodes: [nodeAt(2)] });
     const other = helloOf({ id: 2, incarnation: "2b", bootId: "2b.1" });
@@ -280,6 +292,17 @@ describe("Gatekeeper without a cluster key, beside an absent member", () => {
     Object.assign(nodes[0]!, { lastContactMs: machine.nowMs + 1 });
     expect(served(HOST)).toEqual([HOST]);
     expect(absentMembers()).toEqual([undefined, undefined]);
+  });
+
+  it("keeps serving a program there that sends ten requests a second", () => {
+    const { gatekeeper, machine, served } = setUp({ nodes: [nodeAt(2)] });
+    for (let count = 0; count < 31 * 600; count++) {
+      machine.nowMs += 100;
+      machine.wallMs += 100;
+      if (count % 10 === 0) gatekeeper.tick();
+      gatekeeper.check(clientAt(HOST), { type: "leader" });
+    }
+    expect(served(HOST)).toEqual([HOST]);
   });
 
   it("keeps serving a program there that sends any request every 29 minutes", () => {
