@@ -10,6 +10,7 @@ import { noProcReason } from "../bench/process-use.ts";
 import type { BenchReport } from "../bench/report.ts";
 import { SCENARIOS } from "../bench/scenarios/index.ts";
 import { lacksBrowser } from "../support/browser/browser-fixture.ts";
+import { noLanReason } from "../support/e2e/lan-fixture.ts";
 import { RunningProcess } from "../support/e2e/cluster-fixture.ts";
 import { noGoClientReason } from "../support/etcd/go-build.ts";
 import { noEtcdReason } from "../support/etcd/real-etcd.ts";
@@ -73,7 +74,7 @@ describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, (
     for (const { samples } of results) expect(samples[0]!.operations).toBeGreaterThan(0);
   });
 
-  it("compares the access modes, with sessions and with ten clients", async () => {
+  it.skipIf(noLanReason !== null)("compares the access modes", async () => {
     const flags = ["--against=with-key,member,stranger", "--warm-up=0.01", "--api=log"];
     const loads = ["--outstanding=1", "--clients=20"];
     const { results } = await runBenchmark<ComparisonReport>(...flags, ...loads);

@@ -94,6 +94,8 @@ function accessSystem(
     async start(context, setup, apis) {
       if (!apis.includes("log")) return [];
       const cluster = await context.startCluster({ nodes: setup.nodes, access });
+      if (cluster.isLoopback && access !== "key")
+        throw new Error(`${name} needs network namespaces, so run as root and without --loopback`);
       const options = { ...setup, client: "log", library: LIBRARY } as const;
       const host = clientNodeId === null ? undefined : cluster.hosts[clientNodeId - 1];
       // The first node leads, because it has neither the client nor `--insecure`.

@@ -33,6 +33,8 @@ const TXNS_IN_FLIGHT = 8;
 const PROBE_INTERVAL_MS = 50;
 const RENEWAL_INTERVAL_MS = 667;
 const TIMEOUT_MS = 900_000;
+/** The time after which a write that keeps failing ends the run. */
+const WRITE_TIMEOUT_MS = 120_000;
 
 /** A running cluster of three members. */
 interface SizedStore {
@@ -174,12 +176,14 @@ async function probeDuring(addresses: readonly Address[], work: () => Promise<vo
   const read = (client: GrpcClient) =>
     client.call("KV/Range", { key: ALL_KEYS.key, serializable: true }, TIMEOUT_MS);
   // A server gives a write up after some seconds, so the time counts until an attempt succeeds.
-  const write = (client: GrpcClient) =>
-    until(
-      "a write succeeds",
-      () => client.call("KV/Put", PROBE_PUT, TIMEOUT_MS).catch(() => null),
-      TIMEOUT_MS,
-    );
+  const write = async (client: GrpcClient): Promise<void> => {
+    const isStored = () =>
+      client.call("KV/Put", PROBE_PUT, TIMEOUT_MS).then(
+        () => true,
+        () => done.signal.aborted,
+      );
+    await until(`port ${client.port} accepts a write`, isStored, WRITE_TIMEOUT_MS);
+  };
   const hold = async (client: GrpcClient, id: string) => {
     while (!done.signal.aborted) {
       await sleep(RENEWAL_INTERVAL_MS, null, { signal: done.signal }).catch(() => {});
