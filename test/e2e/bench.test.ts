@@ -75,12 +75,12 @@ describe.skipIf(skipReason !== null)("npm run bench", { timeout: TIMEOUT_MS }, (
   });
 
   it.skipIf(noLanReason !== null)("compares the access modes", async () => {
-    const flags = ["--against=with-key,member,stranger", "--warm-up=0.01", "--api=log"];
+    const flags = ["--against=with-key,member,non-member", "--warm-up=0.01", "--api=log"];
     const loads = ["--outstanding=1", "--clients=20"];
     const { results } = await runBenchmark<ComparisonReport>(...flags, ...loads);
     expect(results.map(({ system, rows }) => `${system} ${rows[0]!.load.clients}`)).toEqual(
       [1, 10, 20].flatMap((clients) =>
-        ["raft", "with-key", "member", "stranger"].map((system) => `${system} ${clients}`),
+        ["raft", "with-key", "member", "non-member"].map((system) => `${system} ${clients}`),
       ),
     );
     for (const { samples } of results) expect(samples[0]!.operations).toBeGreaterThan(0);

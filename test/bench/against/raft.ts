@@ -78,7 +78,12 @@ export function raftSystem(name: string, executable: string, library: string): C
 export const ACCESS_MODES: readonly ComparedSystem[] = [
   accessSystem("with-key", "a cluster key", "key", null),
   accessSystem("member", "no key, and the client on a follower's machine", "default", 2),
-  accessSystem("stranger", "no key, and the client on a machine without a member", "default", null),
+  accessSystem(
+    "non-member",
+    "no key, and the client on a machine without a member",
+    "default",
+    null,
+  ),
 ];
 
 /** @param clientNodeId - The node on whose host the client runs, or null for the clients' host. */

@@ -6,12 +6,12 @@
  *     npm run bench -- --against etcd                                         The whole table
  *     npm run bench -- --against etcd --api kv --call put --outstanding 64    One row
  *     npm run bench -- --against etcd --growth                                Larger setups
- *     npm run bench -- --against with-key,member,stranger                     The access modes
+ *     npm run bench -- --against with-key,member,non-member                   The access modes
  *
  *     --against LIST      Systems to compare with: etcd, nats, or nats-sync (NATS that syncs
  *                         before it acknowledges). NATS is compared only with the log. So are
  *                         raft's other access modes: with-key, member (no key, and the client on
- *                         a follower's machine) and stranger (no key, and on another machine).
+ *                         a follower's machine) and non-member (no key, and on another machine).
  *     --before FILE       Also measure this executable
  *     --before-client FILE  The client library for --before, such as src/index.ts in its
  *                         checkout (default: the library of this checkout). That library is
