@@ -107,7 +107,7 @@ export class ArgumentReader<in Name extends string> {
    * count.
    */
   isOnCommandLine(name: Name): boolean {
-    return typeof this.#arguments[name] === "string" || this.#isFlagPresent(name);
+    return typeof this.#arguments[name] === "string" || this.#arguments[name] === true;
   }
 
   /** Reports whether the option is unset because it, or its variable, has the value "off". */
@@ -118,7 +118,7 @@ export class ArgumentReader<in Name extends string> {
 
   /** Reports whether a boolean option is on the command line, or has a value such as "on". */
   isEnabled(name: Name): boolean {
-    return this.read(name, parseSwitch, this.#isFlagPresent(name));
+    return this.read(name, parseSwitch, this.#arguments[name] === true);
   }
 
   /**
@@ -187,12 +187,6 @@ export class ArgumentReader<in Name extends string> {
     if (this.#findSource("data-dir")?.text === "")
       this.problems.push("option --data-dir requires a directory, but its value is empty");
     if (this.problems.length > 0) throw new UsageError([...new Set(this.problems)]);
-  }
-
-  #isFlagPresent(name: string): boolean {
-    // citty reads --no-wait as the negation of --wait.
-    if (name.startsWith("no-")) return this.#arguments[name.slice("no-".length)] === false;
-    return this.#arguments[name] === true;
   }
 
   #parse<T, D>(

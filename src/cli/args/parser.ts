@@ -94,6 +94,7 @@ export function inspectOptions(
       continue;
     }
     const used = parseOptionNames(text, options);
+    rawArgs[index] = escapeNegation(text);
     if (used === null) {
       problems.push(formatUnknownOption(text, command, executable));
       hasUnknownOption = true;
@@ -125,7 +126,6 @@ export function inspectOptions(
         rawArgs[index] = `${hasValue ? `${spelling}=` : ""}${seen.get(name)}`;
     }
   }
-  problems.push(...checkNegations([...seen.keys()], argv.slice(0, index), options));
   // Without this check, `once -- backup.sh full` would use "backup.sh" as the key.
   if (argv[index] === "--" && programAfter !== undefined && positionalCount === 0) {
     const usage = `${executable} ${command.name} ${programAfter} -- COMMAND...`;
@@ -143,18 +143,9 @@ export function inspectOptions(
   };
 }
 
-/**
- * Returns a problem for each option that is given both with a value and as `--no-NAME`. citty
- * stores both in one field, so no command could detect the conflict.
- */
-function checkNegations(
-  names: readonly string[],
-  argv: readonly string[],
-  options: object,
-): string[] {
-  return names
-    .filter((name) => `no-${name}` in options && argv.includes(`--no-${name}`))
-    .map((name) => `--${name} cannot be used with --no-${name}`);
+/** Spells `--no-wait` as `--noWait`, because citty would store it as the value false of `--wait`. */
+function escapeNegation(option: string): string {
+  return option.replace(/^--no-(\w)/, (_, letter: string) => `--no${letter.toUpperCase()}`);
 }
 
 /**
