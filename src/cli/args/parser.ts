@@ -143,7 +143,7 @@ export function inspectOptions(
   };
 }
 
-/** Spells `--no-wait` as `--noWait`, because citty would store it as the value false of `--wait`. */
+/** Spells `--no-wait` as `--noWait`, because citty would take it for a value of `--wait`. */
 function escapeNegation(option: string): string {
   return option.replace(/^--no-(\w)/, (_, letter: string) => `--no${letter.toUpperCase()}`);
 }
