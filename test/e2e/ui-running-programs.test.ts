@@ -9,13 +9,60 @@ import {
   lacksBrowser,
 } from "../support/browser/browser-fixture.ts";
 import { region, servePage, waitForRegion, waitForVerdict } from "../support/browser/live-page.ts";
-import { startCluster } from "../support/e2e/cluster-fixture.ts";
+import {
+  executable,
+  type ProcessFixture,
+  type RunningProcess,
+  startCluster,
+  until,
+} from "../support/e2e/cluster-fixture.ts";
+
+const PATIENT = { env: { RAFT_TIMEOUT: "60s" } };
+/** A job that prints its process ID, and runs until it reads a line. */
+const JOB = "echo started $$; read line";
+const KEEPER_WARNING = /If a program keeps this key.*writes its own value again/;
 
 const button = (page: Page, name: string, disabled = false) =>
   page.getByRole("button", { name, exact: true, disabled });
 const row = (page: Page, text: string) =>
   region(page, "Keys").locator(".keys-row", { hasText: text });
 const waitForKey = (page: Page, text: string | RegExp) => waitForRegion(page, "Selected key", text);
+const waitForDialog = (page: Page, text: RegExp) =>
+  page.getByRole("dialog").filter({ hasText: text }).waitFor();
+const waitForNoStatus = (page: Page) =>
+  page.locator(".keys-status:empty").waitFor({ state: "attached" });
+
+/** Runs a script under a lock whose TTL outlasts the test. `$0` is the executable. */
+function startLock(fixture: ProcessFixture, script: string, ...flags: string[]): RunningProcess {
+  const command = ["sh", "-c", script, executable];
+  return fixture.start(["lock", "nightly", "--ttl", "600s", ...flags, "--", ...command], PATIENT);
+}
+
+/**
+ * Waits until {@link JOB} starts, from line `from` of the output on, and returns its process ID.
+ */
+async function waitForJob(lock: RunningProcess, from = 0): Promise<number> {
+  return Number((await lock.waitForLine(/^started (\d+)$/, undefined, from))[1]);
+}
+
+/** Deletes the key of a row, after the dialog has stated the `effect`. */
+async function deleteRow(page: Page, text: string, effect: RegExp): Promise<void> {
+  await row(page, text).click();
+  await button(page, "Delete").click();
+  await waitForDialog(page, effect);
+  await page.getByRole("dialog").getByRole("button", { name: "Delete", disabled: false }).click();
+  await waitForKey(page, "Deleted at revision");
+}
+
+/** Saves a value in the key of a row, after the editor has stated the `effect`. */
+async function editRow(page: Page, text: string, value: string, effect: RegExp): Promise<void> {
+  await row(page, text).click();
+  await button(page, "Edit").click();
+  await waitForKey(page, effect);
+  await page.locator("textarea").fill(value);
+  await button(page, "Save").click();
+  await waitForKey(page, "Saved at revision");
+}
 
 describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
   const browser = new BrowserFixture();
@@ -38,7 +85,7 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
     await kv.put("locks/nightly/a", "ben@lab", { lease });
     await row(page, "nightly/a").filter({ hasText: "waiting" }).click();
     await button(page, "Delete").click();
-    await page.getByRole("dialog").getByText("removes a waiter").waitFor();
+    await waitForDialog(page, /cancels nothing/);
     await button(page, "Cancel").click();
     await button(page, "Live").click();
     await waitForRegion(page, "Locks", /nightly 1 waiting, held by ana@lab/);
@@ -49,12 +96,95 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
     await waitForKey(page, "Current value");
     await button(page, "Edit", true).waitFor();
     await button(page, "Delete").click();
-    await page.getByRole("dialog").getByText("stops the holder's job").waitFor();
+    await waitForDialog(page, /holds a lock/);
     await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
     await row(page, "nightly/a").filter({ hasText: "holder" }).waitFor();
     await waitForKey(page, /no longer exists.*belong to locks/);
     await button(page, "Restore", true).waitFor();
   });
+
+  it("says that deleting a waiter cancels nothing, and that stopping it does", async () => {
+    const { fixture, kv, page } = await openPage("Keys");
+    const holder = startLock(fixture, JOB);
+    await waitForJob(holder);
+    const waiter = startLock(fixture, JOB);
+    await deleteRow(page, "waiting", /cancels nothing.*queue again.*stop it on its machine/);
+    holder.write("done\n");
+    await waitForJob(waiter);
+
+    const stopped = startLock(fixture, JOB);
+    await row(page, "waiting").waitFor();
+    await stopped.stop();
+    waiter.write("done\n");
+    await waiter.exited;
+    expect((await kv.list({ prefix: "locks/" })).count).toBe(0);
+    expect(stopped.stdoutLines).toEqual([]);
+  });
+
+  it("says that deleting a holder kills its command, which can overlap with the next", async () => {
+    const { fixture, page } = await openPage("Keys");
+    const holder = startLock(fixture, `trap "" TERM; ${JOB}`);
+    const pid = await waitForJob(holder);
+    const waiter = startLock(fixture, JOB);
+    await row(page, "waiting").waitFor();
+    await holder.pause();
+    await deleteRow(page, "holder", /even if the holder still runs.*kills its command/);
+    await waitForJob(waiter);
+    expect(() => process.kill(pid, 0)).not.toThrow();
+    holder.resume();
+    await holder.exited;
+    expect(() => process.kill(pid, 0)).toThrow("ESRCH");
+    expect(holder.stdoutLines).toHaveLength(1);
+  });
+
+  it("says that a deleted holder with --restart runs its command again", async () => {
+    const { fixture, page } = await openPage("Keys");
+    const holder = startLock(fixture, JOB, "--restart");
+    const pid = await waitForJob(holder);
+    const lineCount = holder.lines.length;
+    await deleteRow(page, "holder", /With --restart, it.*runs the command again/);
+    await waitForJob(holder, lineCount);
+    expect(() => process.kill(pid, 0)).toThrow("ESRCH");
+  });
+
+  it.each([
+    ["deletion", (page: Page) => deleteRow(page, "web/a", KEEPER_WARNING)],
+    ["edit", (page: Page) => editRow(page, "web/a", "down", KEEPER_WARNING)],
+  ])("warns that --keep undoes the %s, and then stops reporting it", async (_, change) => {
+    const { fixture, kv, page } = await openPage("Keys");
+    const keeper = fixture.start(["kv", "put", "web/a", "up", "--ttl", "15s", "--keep"], PATIENT);
+    await keeper.waitForLine(/^Stored/);
+    // The keeper is paused until the page has reported the change, so the test renews the lease.
+    await keeper.pause();
+    const { lease } = (await kv.get("web/a"))!;
+    const renewals = setInterval(() => void kv.renewLease(lease!).catch(() => {}), 500);
+    await change(page).finally(() => clearInterval(renewals));
+    expect((await kv.get("web/a"))?.value).not.toBe("up");
+    keeper.resume();
+    await until("the value is back", async () => (await kv.get("web/a"))?.value === "up");
+    await waitForNoStatus(page);
+
+    // The report does not return when the key is gone again.
+    await keeper.stop();
+    await waitForKey(page, "no longer exists");
+    await waitForNoStatus(page);
+  });
+
+  it.each(["--ttl 1h", "--while-locked"])(
+    "says that an edited key of %s ends with its lease, and then stops reporting the edit",
+    async (flags) => {
+      const { fixture, kv, page } = await openPage("Keys");
+      const holder = startLock(fixture, `"$0" kv put active lab-5 ${flags}; ${JOB}`);
+      await waitForJob(holder);
+      const { lease } = (await kv.get("active"))!;
+      await editRow(page, "active", "lab-6", /the key is deleted when the lease ends\. If a/);
+      expect(await kv.get("active")).toMatchObject({ value: "lab-6", lease });
+      if (flags === "--while-locked") holder.write("done\n");
+      else await kv.revokeLease(lease!);
+      await waitForKey(page, "no longer exists");
+      await waitForNoStatus(page);
+    },
+  );
 
   it("creates no key below locks/ or snapshots/, but one beside them", async () => {
     const { kv, page } = await openPage("Keys");
@@ -77,7 +207,7 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
     await kv.put("web/lab-5", "10.0.0.5:80", { lease });
     await row(page, "web/lab-5").click();
     await button(page, "Edit").click();
-    await waitForKey(page, /keeps the lease.*may write its own value again/);
+    await waitForKey(page, "keeps the lease");
     await kv.revokeLease(lease);
     await waitForKey(page, /lease expired.*would never expire/);
     await button(page, "Discard").click();

@@ -56,6 +56,8 @@ const EXEMPT: Readonly<Record<string, readonly string[]>> = {
     "web/actions.ts: raft up --local can start a node",
     "web/page/keys/details.tsx: raft kv put",
     "web/page/keys/editor.tsx: raft kv put",
+    "web/page/keys/effects.ts: raft kv put --keep",
+    "web/page/keys/effects.ts: raft lock",
     "web/page/live/actions.tsx: raft send",
     "web/page/live/availability.ts: raft up",
     "web/page/live/stop-dialog.tsx: raft up",

@@ -12,6 +12,7 @@ import {
 import { Dialog } from "../shell/controls.tsx";
 import { Button, KeyName, Preview, Value, VALUE_LIMIT } from "./controls.tsx";
 import { formatDraft } from "./draft-text.ts";
+import { describeDeletion } from "./effects.ts";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
 import { formatCountdown } from "./text.ts";
 import { type Keys, whyUnwritable } from "./use-keys.ts";
@@ -19,13 +20,6 @@ import { type Keys, whyUnwritable } from "./use-keys.ts";
 const MISSING = "The key no longer exists.";
 const COMPACTED = "The earlier versions have been compacted.";
 const TOO_LARGE = `The page edits values of up to ${VALUE_LIMIT}. Use “raft kv put” for this one.`;
-
-/** The effect of deleting a key that a running program maintains, by its role in a lock. */
-const DELETION_EFFECTS = {
-  holder: "This key holds a lock. Deleting it stops the holder's job, and any waiter takes over.",
-  waiting: "Deleting this key removes a waiter from the queue of its lock.",
-  other: "A running program may depend on this key, and the page cannot restore it.",
-};
 
 /** Shows the selected key. `reading` is null until the key has been read. */
 export function KeyDetails({ keys, reading }: { keys: Keys; reading: Reading | null }): VNode {
@@ -155,7 +149,7 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
   const precondition = preconditionOf(seen);
   const reason = whyUnwritable(keys) ?? describeConflict(precondition, keys.reading!);
   // A waiter can become the holder while the dialog is open.
-  const role = (keys.reading!.list.selected ?? seen.list.selected)?.lockRole ?? "other";
+  const warning = describeDeletion(keys.reading!.current === null ? seen : keys.reading!);
   const confirm = () => {
     if (reason !== null) return;
     onClose();
@@ -170,9 +164,7 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
       <p>
         Value: {seen.current!.sizeBytes === 0 ? "(empty)" : <Preview version={seen.current!} />}
       </p>
-      {whyReserved(seen.viewport.selected) !== null && (
-        <p class="keys-warning">{DELETION_EFFECTS[role]}</p>
-      )}
+      {warning !== null && <p class="keys-warning">{warning}</p>}
       <p role="status" class={reason === null ? "muted" : "keys-warning"}>
         {reason ?? `The key is deleted only if it is still at version ${seen.current!.version}.`}
       </p>

@@ -7,8 +7,9 @@ import { refuseLineBreaks, showNotice, unlessDisabled } from "../shell/notice.ts
 import { Button, Checkbox, KeyName, Value, VALUE_LIMIT, VERBATIM_FIELD } from "./controls.tsx";
 import { DraftField } from "./draft-field.tsx";
 import { formatDraft, hasMark, hasUniformLineEnds, MARK_ADVICE, parseDraft } from "./draft-text.ts";
+import { describeSave } from "./effects.ts";
 import { describeConflict, preconditionOf, type Reading } from "./reading.ts";
-import { ESCAPE_ADVICE, formatCountdown, parseText, toggleKeyEscapes } from "./text.ts";
+import { ESCAPE_ADVICE, parseText, toggleKeyEscapes } from "./text.ts";
 import { type KeyDraft, type Keys, whyUnwritable } from "./use-keys.ts";
 
 const LEASE_LOST = "This key had a lease. Saved without one, it would never expire.";
@@ -184,12 +185,8 @@ interface StoredProps extends EditorProps {
 /** Shows what the store has now. After a conflict, the user must accept that before saving. */
 function Stored({ keys, draft, reading, conflict, value, onContinue }: StoredProps): VNode {
   const { current } = reading;
-  const lease = reading.list.selected?.lease;
   const isSaved = current?.value === value && current.sizeBytes <= MAX_VALUE_BYTES;
-  let effect = "Saving replaces the value below, unless it changes first.";
-  if (current === null) effect = "Saving creates the key, without a lease.";
-  else if (lease)
-    effect = `Saving keeps the lease, with ${formatCountdown(lease.remainingMs)} left. The program that renews it may write its own value again.`;
+  const effect = describeSave(reading);
   return (
     <div class="keys-stored" data-conflict={conflict !== null}>
       {conflict === null ? (

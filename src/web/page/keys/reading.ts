@@ -125,3 +125,18 @@ export function describeConflict(expected: Precondition, reading: Reading): stri
   if (current.createRevision > expected.revision) return "The key was deleted and created again.";
   return current.revision === expected.revision ? null : "The key was changed in the meantime.";
 }
+
+/** A successful write of the page. */
+export interface CompletedWrite {
+  /** The store's revision that the write has created. */
+  readonly revision: number;
+  readonly isDeletion: boolean;
+}
+
+/** Checks whether the selected key has changed after a write. `reading` may predate that write. */
+export function hasChangedSince(write: CompletedWrite, reading: Reading): boolean {
+  const { list, current, history } = reading;
+  if ((history.versions[0]?.revision ?? 0) > write.revision) return true;
+  // A deletion adds no version.
+  return !write.isDeletion && current === null && list.revision > write.revision;
+}

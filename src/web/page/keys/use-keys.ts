@@ -6,6 +6,8 @@ import { requestKeys } from "../live/requests.ts";
 import { useTabState } from "../shell/tab-state.ts";
 import { useUnloadWarning } from "../shell/unload-warning.ts";
 import {
+  type CompletedWrite,
+  hasChangedSince,
   identifySelected,
   type Precondition,
   type Reading,
@@ -41,6 +43,12 @@ export interface KeyDraft extends ValueText {
   readonly expectsLease: boolean;
 }
 
+/** The progress or the result of a write, with its message for the user. */
+type WriteState =
+  | KeysFailure
+  | { readonly outcome: "pending"; readonly message: string }
+  | ({ readonly outcome: "done"; readonly message: string } & CompletedWrite);
+
 /** The state of the Keys view. It outlives the view, so a visit to another view keeps a draft. */
 export interface Keys {
   readonly search: FieldText;
@@ -54,8 +62,10 @@ export interface Keys {
   /** True if `reading` is too old to be called current, or a later one has failed. */
   readonly isStale: boolean;
   readonly draft: KeyDraft | null;
-  /** The state of the latest write to the selected key. */
-  readonly status: KeysFailure | { outcome: "pending" | "done"; message: string } | null;
+  /**
+   * The state of the latest write to the selected key. Null once a later change has replaced it.
+   */
+  readonly status: WriteState | null;
   readonly send: SendKeysRequest;
   readonly browse: (search: FieldText, pageStarts?: readonly Base64[]) => void;
   readonly select: (key: Base64) => void;
@@ -82,9 +92,12 @@ export function useKeys(token: string | null, generation: number, isShown: boole
     () => ({ token, generation, prefix, from, selected }),
     [token, generation, prefix, from, selected, writes, isShown],
   );
+  const { reading, failure, isStale } = useReading(isShown ? viewport : null, send);
+  const isSuperseded =
+    status?.outcome === "done" && reading !== null && hasChangedSince(status, reading);
   return {
-    ...useReading(isShown ? viewport : null, send),
-    ...{ search, pageStarts, viewport, draft, status, send },
+    ...{ search, pageStarts, viewport, reading, failure, isStale, draft, send },
+    status: isSuperseded ? null : status,
     browse(field, starts = []) {
       setSearch(field);
       setPrefix(parseText(field) ?? prefix);
@@ -109,8 +122,9 @@ export function useKeys(token: string | null, generation: number, isShown: boole
         return setStatus({ outcome: "unknown", message: `${RETRY_FAILED} ${response.message}` });
       if (response.outcome !== "done") return setStatus(response);
       if (response.result === "conflict") return setStatus(isRetry ? RETRY_CONFLICT : CONFLICT);
-      const message = `${value === null ? "Deleted" : "Saved"} at revision ${response.result}.`;
-      setStatus({ outcome: "done", message });
+      const isDeletion = value === null;
+      const message = `${isDeletion ? "Deleted" : "Saved"} at revision ${response.result}.`;
+      setStatus({ outcome: "done", message, revision: response.result, isDeletion });
       setDraft(null);
     },
   };
