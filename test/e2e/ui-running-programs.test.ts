@@ -186,6 +186,23 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
     },
   );
 
+  it("shows the whole name of a lock and of its holder in a narrow panel", async () => {
+    const { kv, page } = await openPage("Live");
+    await kv.put("locks/nightly-db-backup/a", `root@${"database".repeat(6)}`);
+    await waitForRegion(page, "Locks", "held by root@");
+    const countCutTexts = `[...document.querySelectorAll(".live-named, .live-named bdi")]
+      .filter((text) => text.scrollWidth > text.clientWidth).length`;
+    // The second size is the first at a zoom of 200%.
+    for (const [width, height] of [
+      [1280, 800],
+      [640, 400],
+      [360, 640],
+    ] as const) {
+      await page.setViewportSize({ width, height });
+      expect(await page.evaluate(countCutTexts), `${width} by ${height}`).toBe(0);
+    }
+  });
+
   it("creates no key below locks/ or snapshots/, but one beside them", async () => {
     const { kv, page } = await openPage("Keys");
     await button(page, "New key").click();

@@ -50,8 +50,7 @@ export function ProcessesPanel({ services, store }: Pick<LiveUpdate, "services" 
  * text cannot reorder the words around it.
  */
 function Untrusted({ text }: { readonly text: string }) {
-  const shown = printable(text);
-  return <bdi title={shown}>{shown}</bdi>;
+  return <bdi>{printable(text)}</bdi>;
 }
 
 function Panel(props: { readonly title: string; readonly children: ComponentChildren }) {
@@ -79,6 +78,5 @@ function NameList({ rows }: { readonly rows: readonly (readonly [string, string]
 }
 
 function describeLock({ holder, token, waiting }: LockRow): string {
-  // The count comes first, because a narrow panel cuts off the end.
   return `${waiting > 0 ? `${waiting} waiting, ` : ""}held by ${holder}, token ${token}`;
 }
