@@ -60,6 +60,27 @@ describe.skipIf(lacksBrowser("the lessons"))("a lesson", () => {
     expect(await finished()).toEqual([LESSONS.election.title]);
   });
 
+  it("continues at its step after the banner's Undo, however many actions ended it", async () => {
+    const { page, user } = await open("election");
+    const banner = page.getByRole("button", { name: /^Lesson ended early/ });
+    const readStep = () => page.locator(".sentence, .position").allTextContents();
+    await stepUntil(page, /becomes the leader/);
+    const lessonStep = await readStep();
+    await user.actOnNode(2, "Pause");
+    await user.press("Next step");
+    await user.actOnNode(3, "Pause");
+    await user.actOnNode(2, "Resume");
+    await user.flip("durable-vote");
+    const ownStep = await readStep();
+    await user.press(/^Lesson ended early/);
+    expect(await banner.count()).toBe(0);
+    expect(await readStep()).toEqual(lessonStep);
+
+    await user.press("Undo");
+    await banner.waitFor();
+    expect(await readStep()).toEqual(ownStep);
+  });
+
   it("goes on until the election is decided that a missing rule has allowed", async () => {
     const { page, user } = await open("figure-8e");
     await user.flip("up-to-date-log");

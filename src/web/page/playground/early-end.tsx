@@ -7,7 +7,7 @@ import { foldPreVotes } from "../../../teaching/trace/folding.ts";
 import { readTabState, writeTabState } from "../shell/tab-state.ts";
 import type { ShownRun } from "./shown-run.ts";
 
-/** Shows a button that offers Undo, if the first action has come before a lesson's last step. */
+/** Shows a button that returns to a lesson, if the first action has come before its last step. */
 export function EarlyEndBanner(props: {
   readonly shown: ShownRun;
   readonly onUndo: () => void;
@@ -32,12 +32,13 @@ export function EarlyEndBanner(props: {
       type="button"
       class="rule-banner"
       data-tone="warning"
-      title="Take back the last action (U)"
+      title="Take back all of your actions, and return to the lesson"
       onMouseDown={(event) => event.preventDefault()}
       onClick={props.onUndo}
     >
       <span>
-        <b>Lesson ended early</b> by your action. <u>Undo</u>
+        <b>Lesson ended early</b> by your {run.actions.length === 1 ? "action" : "actions"}.{" "}
+        <u>Undo</u>
       </span>
     </button>
   );

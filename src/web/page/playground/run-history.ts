@@ -190,6 +190,11 @@ export class RunHistory {
     void this.#load(predecessorOf(this.#shown!)!, "choice", this.#shown!.hasOwnActions);
   }
 
+  /** Takes back all actions, and returns to the step before the first. The switches stay. */
+  undoAllActions(): void {
+    void this.#load(withFirstActions(this.#shown!, 0), "change");
+  }
+
   /** Returns to the current scenario without any action. */
   startOver(): void {
     if (this.canStartOver) void this.#load({ run: freshStartOf(this.#shown!.run) }, "change");
@@ -311,12 +316,17 @@ function entryState(): EntryState {
 }
 
 /** Returns a run without its flip, or else without its last action. Null if it has neither. */
-function predecessorOf({ run, replay: { steps }, flip }: ShownRun): Destination | null {
+function predecessorOf(shown: ShownRun): Destination | null {
+  const { run, flip } = shown;
   // A violation is the last step of its run.
   if (flip !== null) return { run: flip.before, step: flip.averted ? Infinity : undefined };
-  if (run.actions.length === 0) return null;
-  const step = steps.findLastIndex(({ actionCount }) => actionCount < run.actions.length);
-  return { run: { ...run, actions: run.actions.slice(0, -1) }, step: Math.max(0, step) };
+  return run.actions.length === 0 ? null : withFirstActions(shown, run.actions.length - 1);
+}
+
+/** Returns a run with only its first `count` actions, at the step before the next action. */
+function withFirstActions({ run, replay: { steps } }: ShownRun, count: number): Destination {
+  const step = steps.findLastIndex(({ actionCount }) => actionCount <= count);
+  return { run: { ...run, actions: run.actions.slice(0, count) }, step: Math.max(0, step) };
 }
 
 /** Returns a run without its actions. The switches stay, but a challenge's own rule goes off. */

@@ -87,7 +87,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
         <div class="prompt">
           <Prompt {...props} {...{ playback, next, goToTurn, comparison }} />
         </div>
-        <EarlyEndBanner shown={shown} onUndo={() => runs.undo()} />
+        <EarlyEndBanner shown={shown} onUndo={() => runs.undoAllActions()} />
         <RescueBanner
           shown={shown}
           stepNumber={numberOf(rescueAt)}
