@@ -90,7 +90,7 @@ describe.skipIf(lacksBrowser("the finished lessons"))("the finished lessons", ()
     const page = await browser.open(await writeSimulation());
     await expectFinished(page, []);
     for (let step = 0; step < 3; step++) await page.keyboard.press("ArrowRight");
-    await page.waitForURL(/#step=3$/);
+    await page.waitForURL(/&step=3$/);
     await page.reload();
     await expectFinished(page, []);
     await visitSteps(page, "ArrowRight", "null");

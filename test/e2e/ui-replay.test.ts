@@ -236,7 +236,7 @@ describe.skipIf(lacksBrowser("the replay page"))("the page of a simulation", () 
     await page.getByRole("button", { name: "Pre-votes" }).click();
     expect(await positionOf(page)).toBe(7);
     await page.keyboard.press("ArrowRight");
-    await page.waitForURL(/#step=8$/);
+    await page.waitForURL(/#run=.*&step=8$/);
     await page.goto(`${url}#step=999999`);
     await page.locator('[aria-label="Next step"][aria-disabled="true"]').waitFor();
   });

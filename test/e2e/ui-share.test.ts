@@ -1,6 +1,7 @@
 /** Tests in Chromium that a link to the playground shows what its sender sees. */
 
 import { execFileSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
 import { RULES } from "../../src/teaching/playground/rules.ts";
 import {
@@ -109,6 +110,51 @@ describe.skipIf(lacksBrowser("the links"))("a link to the playground", () => {
     const link = await linkOf(sender);
     for (const end of [".", ">,"])
       expect(await textOf(await open(link + end))).toBe(await textOf(sender));
+  });
+
+  it("opens from a bookmark of the first lesson, after a restart with another lesson", async () => {
+    const fixture = createFixture();
+    const serve = async (scenario: string) => {
+      const server = fixture.start(["simulate", "--scenario", scenario, "--ui", "--no-open"]);
+      const [url] = await server.waitForLine(/^http:\/\/127\.0\.0\.1:\S+$/);
+      const user = new PlaygroundDriver(await browser.open(url));
+      await user.waitUntilReady();
+      return { server, user };
+    };
+    const first = await serve("election");
+    expect(first.user.page.url()).toMatch(/#run=[^/]+\/election\//);
+    await first.user.press("Next step");
+    await first.user.page.waitForURL(/step=[1-9]\d*$/);
+    const [bookmark, text] = [first.user.page.url(), await textOf(first.user)];
+    await first.server.stop("SIGINT");
+
+    const { user } = await serve("figure-8");
+    await paste(user, bookmark);
+    expect(await textOf(user)).toBe(text);
+  });
+
+  it("keeps its run in a file that is written again, whereas a reload shows the new run", async () => {
+    const url = await writeSimulation("--scenario", "election");
+    const user = await open(url);
+    const [bookmark, text] = [user.page.url(), await textOf(user)];
+    const args = ["simulate", "--scenario", "figure-8", "--html", fileURLToPath(url)];
+    await createFixture().mustRun(args);
+    expect(await textOf(await open(bookmark))).toBe(text);
+    await user.page.reload();
+    await user.waitUntilReady();
+    expect(await textOf(user)).toBe(await textOf(await open(url)));
+  });
+
+  it("opens after a mail program has wrapped or quoted it, and so does its command", async () => {
+    const { sender, link } = await openRescue();
+    const recipient = await open(await writeSimulation());
+    for (const text of [link, await commandOf(sender)]) {
+      for (const lineBreak of ["\r\n", "\n> > "]) {
+        await recipient.openLesson("election");
+        await paste(recipient, text.replace(/.{40}/g, `$&${lineBreak}`));
+        expect(await textOf(recipient)).toBe(await textOf(sender));
+      }
+    }
   });
 
   it("is refused if its run does not result from the run before the flip", async () => {

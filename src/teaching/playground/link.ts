@@ -48,6 +48,11 @@ const SURROUNDING_PUNCTUATION = new RegExp(
   `^${PUNCTUATION}+|(?<!${PUNCTUATION})${PUNCTUATION}+$`,
   "gv",
 );
+/**
+ * What a mail program inserts when it wraps or quotes a line: white space, ">", a soft hyphen or a
+ * zero-width space. A link has these characters only in escaped form.
+ */
+const LINE_WRAPPING = /[\s>\u00ad\u200b]/g;
 
 /** The contents of a URL that the playground shares. It is unrelated to a link between nodes. */
 export interface Link {
@@ -100,8 +105,10 @@ export function formatCommand(run: Run, fingerprint: string, before?: Run): stri
 
 /** Parses a link or any command of `formatCommand`. It fails like `parseLink`. */
 export function parseLinkOrCommand(text: string): Parsed<Destination> {
-  const option = (name: string) => new RegExp(String.raw`\s--${name}[\s=]+(\S+)`).exec(text)?.[1];
-  const link = option("replay");
+  const option = (name: string, value = String.raw`(\S+)`) =>
+    new RegExp(String.raw`\s--${name}[\s=>]+${value}`).exec(text)?.[1];
+  // The link may be wrapped, so only a quotation mark or the next option ends it.
+  const link = option("replay", String.raw`["']?([^]+?)(?:["']|\s--|$)`);
   if (link !== undefined) return parseLink(link);
   const [name, seed] = [option("scenario"), option("seed")];
   if (name === undefined && seed === undefined) return parseLink(text);
@@ -130,7 +137,8 @@ export function parseLinkOrCommand(text: string): Parsed<Destination> {
 }
 
 /**
- * Parses a whole URL, its fragment, or only the value of `run`. Ignores punctuation around it.
+ * Parses a whole URL, its fragment, or only the value of `run`. Ignores punctuation around it, and
+ * line breaks inside it.
  *
  * @returns The link, or in `rule` complete sentences that say what is wrong and what to do.
  */
@@ -139,7 +147,12 @@ export function parseLink(text: string): Parsed<Link> {
     return parseFailure(
       `The link is too long to be from the playground: it has ${formatNumber(text.length)} characters, and the limit is ${formatNumber(MAX_LINK_LENGTH)}.`,
     );
-  const fragment = text.slice(text.indexOf("#") + 1).replace(SURROUNDING_PUNCTUATION, "");
+  const joined = text.replace(LINE_WRAPPING, "");
+  const fragment = joined.slice(joined.indexOf("#") + 1).replace(SURROUNDING_PUNCTUATION, "");
+  if (fragment.startsWith("step=") && !fragment.includes("run="))
+    return parseFailure(
+      "The link names a step, but no run. Open its scenario in the playground, and copy a new link from Share.",
+    );
   // URLSearchParams would decode the escaped separators in the text of an entry too early.
   const value = /(?:^|&)run=([^&]*)/.exec(fragment)?.[1] ?? fragment.split("&")[0]!;
   const before = /&before=([^&]*)/.exec(fragment)?.[1];

@@ -51,6 +51,8 @@ type Origin = "address" | "choice" | "change";
 interface EntryState extends Pick<ShownRun, "hasOwnActions"> {
   /** True if the previous entry has the run that this one has replaced. */
   readonly isReplacement: boolean;
+  /** True if the entry was opened without a link, and so shows the run that the page contains. */
+  readonly isFirstRun: boolean;
 }
 
 /** The step that the user saw last. The tab stores it at once, whereas the address lags. */
@@ -123,7 +125,9 @@ export class RunHistory {
       const step = last?.key === keyOf(destination) ? last.step : destination.step;
       void this.#load({ ...destination, step }, "address", hasOwnActions);
     };
-    if (addressHasLink()) {
+    // A reload shows the new run of a file that has been written again.
+    const followsFile = isReload && location.protocol === "file:" && entryState().isFirstRun;
+    if (addressHasLink() && !followsFile) {
       const link = parseLink(location.hash);
       if (link.ok) load(link.value, entryState().hasOwnActions);
       else this.#finish(link.rule);
@@ -281,8 +285,10 @@ export class RunHistory {
     this.#shown = shown;
     this.#position = Math.min(shown.start, shown.replay.steps.length - 1);
     this.#ownsAddress = true;
-    const state: EntryState = { isReplacement: followsShown, hasOwnActions: shown.hasOwnActions };
-    if (origin !== "address") history.pushState(state, "", this.formatFragment());
+    const { hasOwnActions } = shown;
+    const state: EntryState = { isReplacement: followsShown, isFirstRun: false, hasOwnActions };
+    if (origin === "address") this.#writeAddress();
+    else history.pushState(state, "", this.formatFragment());
     const queuedActions = this.#queuedActions;
     this.#finish(null);
     for (const action of queuedActions) this.act(action);
@@ -301,18 +307,19 @@ export class RunHistory {
 
   #writeAddress(): void {
     if (!this.#ownsAddress || this.#shown === null) return;
-    // Without a link, a reload shows the run of a file that has been written again.
     const isFirstRun =
-      !addressHasLink() && keyOf(destinationOf(this.#shown)) === keyOf(this.#first);
-    const fragment = isFirstRun ? `#step=${this.#position}` : this.formatFragment();
-    const state: EntryState = { ...entryState(), hasOwnActions: this.#shown.hasOwnActions };
+      (entryState().isFirstRun || !addressHasLink()) &&
+      keyOf(destinationOf(this.#shown)) === keyOf(this.#first);
+    const fragment = this.formatFragment();
+    const { hasOwnActions } = this.#shown;
+    const state: EntryState = { ...entryState(), isFirstRun, hasOwnActions };
     if (fragment !== location.hash) history.replaceState(state, "", fragment);
   }
 }
 
 function entryState(): EntryState {
   const state = history.state as Partial<EntryState> | null;
-  return { isReplacement: !!state?.isReplacement, hasOwnActions: !!state?.hasOwnActions };
+  return { isReplacement: false, isFirstRun: false, hasOwnActions: false, ...state };
 }
 
 /** Returns a run without its flip, or else without its last action. Null if it has neither. */

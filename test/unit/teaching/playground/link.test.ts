@@ -69,6 +69,16 @@ describe("parseLink", () => {
       expect(parseLink(pattern.replace("%", formatFragment(value)))).toEqual({ ok: true, value });
   });
 
+  it.each([" ", "\r\n  ", "\n>> ", "\u200b"])("ignores the line break %j anywhere", (lineBreak) => {
+    const value = linkWith("a > b");
+    const text = formatFragment(value);
+    for (let at = 0; at < text.length; at++)
+      expect(parseLink(text.slice(0, at) + lineBreak + text.slice(at))).toEqual({
+        ok: true,
+        value,
+      });
+  });
+
   it("counts an emoji or a letter with an accent as one character", () => {
     const accepts = (text: string) => parseLink(formatFragment(linkWith(text))).ok;
     const family = "\u{1f469}\u200d\u{1f469}\u200d\u{1f467}";
@@ -86,6 +96,7 @@ describe("parseLink", () => {
 
   it.each([
     ["does not contain a run", "https://lab.example/raft.html"],
+    ["names a step, but no run", "https://lab.example/raft.html#step=7"],
     ["is from raft 9.0.0", "#run=9.0.0/anything else"],
     ["too long", `#run=${"x".repeat(1_000_000)}`],
     ["more than 200 actions", START + "/4.0.crash.1".repeat(201)],
