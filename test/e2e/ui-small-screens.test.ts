@@ -12,7 +12,7 @@ import {
   writeSimulation,
 } from "../support/browser/browser-fixture.ts";
 import { servePage, waitForRegion, waitForVerdict } from "../support/browser/live-page.ts";
-import { stepUntil, visitSteps } from "../support/browser/page-contents.ts";
+import { positionOf, stepUntil, visitSteps } from "../support/browser/page-contents.ts";
 import { PlaygroundDriver } from "../support/browser/playground-page.ts";
 import { startCluster } from "../support/e2e/cluster-fixture.ts";
 
@@ -130,6 +130,68 @@ describe.skipIf(lacksBrowser("small screens"))("the page on a small screen", () 
       await user.press("Start over");
     }
   });
+
+  /** Opens a challenge on a phone, and sends an entry that solves it. The page's clock stands. */
+  async function sendOnPhone(size: ViewportSize) {
+    const { page, user } = await open("bare-majority");
+    await resize(page, size);
+    await user.actOnNode(5, "Crash");
+    await user.actOnNode(4, "Crash");
+    await user.send(1, "cat");
+    await page.clock.install();
+    await page.clock.pauseAt(Date.now() + 3_600_000);
+    const scrollAway = async () => {
+      await page.evaluate("scrollTo(0, document.body.scrollHeight)");
+      expect(await page.evaluate(hiddenParts(".node-selection"))).not.toEqual([]);
+    };
+    return { page, user, scrollAway };
+  }
+
+  it("brings the nodes back into view when the user steps or plays", async () => {
+    const { page, user, scrollAway } = await sendOnPhone({ width: 375, height: 600 });
+    for (const button of ["Next step", "Previous step", "Play"]) {
+      await scrollAway();
+      await user.press(button);
+      await expectInView(page, ".node-selection, .sentence");
+    }
+  });
+
+  it("lets the user scroll away while a run plays, until the challenge is solved", async () => {
+    const { page, user, scrollAway } = await sendOnPhone(PHONE);
+    await user.press("Play");
+    await scrollAway();
+    const start = await positionOf(page);
+    while ((await user.verdict()) === "open") {
+      expect(await page.evaluate(hiddenParts(".node-selection"))).not.toEqual([]);
+      await page.clock.runFor(1_000);
+    }
+    expect(await positionOf(page)).toBeGreaterThan(start + 1);
+    await expectInView(page, '.node-selection, .challenge[data-status="solved"]');
+  });
+
+  it.each([
+    ["double-vote", 2],
+    ["mismatched-logs", 1],
+  ] as const)(
+    "shows the violation's rows in %s, with no sign on an entry",
+    async (name, restarted) => {
+      const { page, user } = await open(name);
+      await user.actOnNode(2, "Crash");
+      await user.actOnNode(restarted, "Restart");
+      const row = 'tr:has([data-marked="true"])';
+      const signsIn = (selector: string) =>
+        page.evaluate<string[]>(`[...document.querySelectorAll('${selector}')].map((element) =>
+        getComputedStyle(element, "::after").content)`);
+      for (const size of [{ width: 960, height: 485 }, { width: 1366, height: 577 }, PHONE]) {
+        await page.keyboard.press("Home");
+        await resize(page, size);
+        await page.keyboard.press("End");
+        await expectInView(page, `${row}, .climax-action button`);
+        expect(await signsIn(`${row} th`)).toContain('"!"');
+        expect(await signsIn(".logs td *")).not.toContain('"!"');
+      }
+    },
+  );
 
   it("shows the step counter, without moving the timeline", async () => {
     const { page } = await open("figure-8");

@@ -223,7 +223,7 @@ function Cells({ node, labelOf, columns, comparedIndex, marks, selection }: Cell
   );
 }
 
-/** Frames a cell that a violation concerns. The cell of a node that is wrong gets a sign too. */
+/** Frames a cell that a violation concerns. */
 function CellMark(props: { node: NodeView; index: LogIndex; marks: Marks }): VNode | null {
   const { node, index, marks } = props;
   if (!marks.entries.some((cell) => cell.node === node.id && cell.index === index)) return null;

@@ -26,6 +26,8 @@ export interface Playback {
   /** False if there is neither a later step nor an earlier one to play from. */
   readonly canPlay: boolean;
   readonly speed: number;
+  /** The number of times that the user has gone to a step or has started to play. */
+  readonly moveCount: number;
   /** Pauses and goes to a position, or to the nearest one that exists. */
   readonly seek: (position: number) => void;
   readonly pause: () => void;
@@ -66,6 +68,7 @@ export function usePlayback(
   const [arrivingId, setArrivingId] = useState<string | null>(null);
   const [wantsToPlay, setPlaying] = useState(false);
   const [speed, setSpeed] = useState(1);
+  const [moveCount, setMoveCount] = useState(0);
   const reducesMotion = useMediaQuery("(prefers-reduced-motion: reduce)");
 
   const locate = useMemo(() => createLocator(steps), [steps]);
@@ -85,18 +88,22 @@ export function usePlayback(
   useTimeout(arrivingId, TRAVEL_MS, () => setArrivingId(null));
 
   const pause = () => setPlaying(false);
+  const move = (target: number) => {
+    setMoveCount(moveCount + 1);
+    show(target);
+  };
   const seek = (target: number) => {
     pause();
-    show(target);
+    move(target);
   };
   const canPlay = position < last || rewindTo < last;
   const togglePlaying = () => {
     if (!canPlay) return;
-    if (!isPlaying) show(position === last ? rewindTo : next);
+    if (!isPlaying) move(position === last ? rewindTo : next);
     setPlaying(!isPlaying && next !== last);
   };
-  const isArriving = arrivingId === id;
-  return { position, isArriving, isPlaying, canPlay, speed, seek, pause, togglePlaying, setSpeed };
+  const state = { position, isArriving: arrivingId === id, isPlaying, canPlay, speed, moveCount };
+  return { ...state, seek, pause, togglePlaying, setSpeed };
 }
 
 /** Returns how long a step lasts at normal speed. A note counts only at its first step. */

@@ -1,6 +1,6 @@
 /** Shows a replay: the cluster and its logs at one step, and a sentence that explains it. */
 
-import type { ComponentChildren, VNode } from "preact";
+import type { ComponentChildren, RefObject, VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import type { LogIndex } from "../../../base/types.ts";
 import type { SentMessage } from "../../../teaching/playground/run.ts";
@@ -12,6 +12,7 @@ import { LogTable } from "../cluster/logs.tsx";
 import type { Marks, Subject } from "../cluster/selection.ts";
 import { Inspector } from "../inspector/inspector.tsx";
 import { useSelection } from "../inspector/use-selection.ts";
+import { useReveal } from "../shell/reveal.ts";
 import { Controls } from "./controls.tsx";
 import { Context, Narration } from "./narration.tsx";
 import { type Playback, usePlayback } from "./playback.ts";
@@ -61,6 +62,8 @@ interface StepViewProps {
     readonly inFlight: readonly SentMessage[];
     /** True to show the value that each node stores. */
     readonly showsValue: boolean;
+    /** True if a challenge is solved or has failed at this step. */
+    readonly isDecided: boolean;
     readonly highlight: Highlight | null;
     /** The prompt in the corner of the diagram, and the lines below it. */
     readonly banners: ComponentChildren;
@@ -105,17 +108,18 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   useLayoutEffect(() => {
     if (beginsNote) sidePanels.current!.scrollTop = 0;
   }, [beginsNote, step.note?.title]);
+  useRevealViolation(sidePanels, marks !== null && subject === null);
   return (
     <div class="replay" data-shows-terms={showsTerms} data-begins-note={beginsNote}>
       <Narration step={step} isPlaying={playback.isPlaying} highlight={highlight} />
-      <section class="panel replay-diagram" aria-label="Cluster" tabIndex={-1}>
+      <DiagramPanel moveCount={playback.moveCount} isDecided={simulation?.isDecided ?? false}>
         <ClusterDiagram
           {...{ scene, actor, selection, inFlight, values, showsClient, marks }}
           selectsLinks={simulation !== undefined}
           stepId={step.id}
         />
         {simulation?.banners}
-      </section>
+      </DiagramPanel>
       <div class="side-panels" ref={sidePanels}>
         {subject !== null && (
           <Inspector {...{ subject, scene, labelOf }} onClose={() => selection.select(null)}>
@@ -137,6 +141,38 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
       </Controls>
     </div>
   );
+}
+
+interface DiagramPanelProps extends Pick<Playback, "moveCount"> {
+  readonly isDecided: boolean;
+  readonly children: ComponentChildren;
+}
+
+/**
+ * Brings the nodes into view when the user plays or steps, and at a verdict. A replay that advances
+ * by itself does not scroll. The panels of a result scroll after this one, so they take precedence.
+ */
+function DiagramPanel({ moveCount, isDecided, children }: DiagramPanelProps): VNode {
+  const panel = useRef<HTMLElement>(null);
+  useReveal(panel, moveCount === 0 ? null : moveCount);
+  useReveal(panel, isDecided ? "verdict" : null);
+  return (
+    <section ref={panel} class="panel replay-diagram" aria-label="Cluster" tabIndex={-1}>
+      {children}
+    </section>
+  );
+}
+
+/** Brings the rows and the panel of a violation into view, as far as they fit together. */
+function useRevealViolation(panels: RefObject<HTMLElement | null>, isShown: boolean): void {
+  useLayoutEffect(() => {
+    if (!isShown) return;
+    // The most important part comes last, because it may push the others out of view.
+    for (const selector of ["tr:has(.cell-mark)", 'tr:has([data-marked="true"])', ".climax"]) {
+      for (const part of panels.current!.querySelectorAll(selector))
+        part.scrollIntoView({ block: "nearest" });
+    }
+  }, [panels, isShown]);
 }
 
 /** Returns the statuses that have occurred up to a step. */
