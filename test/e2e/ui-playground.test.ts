@@ -343,7 +343,7 @@ describe.skipIf(lacksBrowser("the playground"))("the playground", () => {
     const command = await page.getByLabel("Command for a terminal").inputValue();
     const stdout = await createFixture().mustRun(["simulate", "--replay", link]);
     expect(stdout.replaceAll(/\s+/g, " ")).toContain(sentence);
-    expect(command).toBe(`raft simulate --replay ${/#run=([^&]+)/.exec(link)![1]}`);
+    expect(command).toBe(`raft simulate --replay "${/#run=([^&]+)/.exec(link)![1]}"`);
 
     const teacher = await open("sandbox-5");
     await teacher.user.press("Share");

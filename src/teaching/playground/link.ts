@@ -93,7 +93,7 @@ export function formatCommand(run: Run, fingerprint: string, before?: Run): stri
   const { scenario, seed, rulesOff, actions } = run;
   const initial = typeof scenario === "string" ? initialRunOf(scenario) : { seed, rulesOff: [] };
   if (actions.length > 0 || seed !== initial.seed || rulesOff.join() !== initial.rulesOff.join())
-    return `raft simulate --replay ${formatRun(run, fingerprint)}`;
+    return `raft simulate --replay "${formatRun(run, fingerprint)}"`;
   if (typeof scenario === "string") return `raft simulate --scenario ${scenario}`;
   const { nodes, entries, crashes, partitions, loss, duplicate, reorder } = scenario;
   const faults = { crash: crashes, partition: partitions, loss, duplicate, reorder };
@@ -107,8 +107,8 @@ export function formatCommand(run: Run, fingerprint: string, before?: Run): stri
 export function parseLinkOrCommand(text: string): Parsed<Destination> {
   const option = (name: string, value = String.raw`(\S+)`) =>
     new RegExp(String.raw`\s--${name}[\s=>]+${value}`).exec(text)?.[1];
-  // The link may be wrapped, so only a quotation mark or the next option ends it.
-  const link = option("replay", String.raw`["']?([^]+?)(?:["']|\s--|$)`);
+  // A link in quotation marks may be wrapped. Any other ends with its word.
+  const link = option("replay", String.raw`(["'“][^"'”]+|\S+)`);
   if (link !== undefined) return parseLink(link);
   const [name, seed] = [option("scenario"), option("seed")];
   if (name === undefined && seed === undefined) return parseLink(text);
@@ -148,7 +148,8 @@ export function parseLink(text: string): Parsed<Link> {
       `The link is too long to be from the playground: it has ${formatNumber(text.length)} characters, and the limit is ${formatNumber(MAX_LINK_LENGTH)}.`,
     );
   const joined = text.replace(LINE_WRAPPING, "");
-  const fragment = joined.slice(joined.indexOf("#") + 1).replace(SURROUNDING_PUNCTUATION, "");
+  const hashAt = joined.includes("#run=") ? joined.indexOf("#run=") : joined.indexOf("#");
+  const fragment = joined.slice(hashAt + 1).replace(SURROUNDING_PUNCTUATION, "");
   if (fragment.startsWith("step=") && !fragment.includes("run="))
     return parseFailure(
       "The link names a step, but no run. Open its scenario in the playground, and copy a new link from Share.",

@@ -27,7 +27,7 @@ function linkWith(...texts: string[]): Link {
 }
 
 describe("parseLink", () => {
-  it("restores any entry from a URL, and from a command that needs no quotes", async () => {
+  it("restores any entry from a URL, and from a command that no shell alters", async () => {
     const texts = fc.oneof(fc.string(), fc.string({ unit: "grapheme" }));
     await fc.assert(
       fc.property(
@@ -37,7 +37,7 @@ describe("parseLink", () => {
           const { href } = new URL(formatFragment(link), "http://127.0.0.1:8100/?token=x");
           expect(parseLink(href)).toEqual({ ok: true, value: link });
           const argument = formatCommand(link.run, link.fingerprint).split("--replay ")[1]!;
-          expect(argument).toMatch(/^[\w./%-]+$/);
+          expect(argument).toMatch(/^"[\w./%-]+"$/);
           expect(parseLink(argument)).toEqual({ ok: true, value: { ...link, step: undefined } });
         },
       ),
@@ -63,11 +63,14 @@ describe("parseLink", () => {
     );
   });
 
-  it.each(["(%).", "<%>,", "“%”!", "`%`", "%。\n"])("ignores the punctuation in %j", (pattern) => {
-    const link = linkWith("why?!-_");
-    for (const value of [link, { ...link, step: undefined }])
-      expect(parseLink(pattern.replace("%", formatFragment(value)))).toEqual({ ok: true, value });
-  });
+  it.each(["(%).", "<%>,", "“%”!", "`%`", "%。\n", "Homework #3: %"])(
+    "ignores what surrounds the link in %j",
+    (pattern) => {
+      const link = linkWith("why?!-_");
+      for (const value of [link, { ...link, step: undefined }])
+        expect(parseLink(pattern.replace("%", formatFragment(value)))).toEqual({ ok: true, value });
+    },
+  );
 
   it.each([" ", "\r\n  ", "\n>> ", "\u200b"])("ignores the line break %j anywhere", (lineBreak) => {
     const value = linkWith("a > b");
@@ -131,6 +134,15 @@ describe("parseLinkOrCommand", () => {
   it.each([undefined, linkWith("b").run])("restores the runs of a command: %#", (before) => {
     const parsed = parseLinkOrCommand(`$ ./${formatCommand(run, fingerprint, before)} --ui`);
     expect(parsed).toEqual({ ok: true, value: { run, fingerprint, before } });
+  });
+
+  it.each(["> out.txt", "| less", "# my run", "\nThanks, Ana."])("ignores %j after it", (rest) => {
+    const command = formatCommand(run, fingerprint);
+    for (const text of [command, command.replaceAll('"', "")])
+      expect(parseLinkOrCommand(`${text} ${rest}`)).toEqual({
+        ok: true,
+        value: { run, fingerprint },
+      });
   });
 
   it.each([
