@@ -45,7 +45,7 @@ describe.skipIf(!hasPython)("settings of election.py", () => {
     await kv.put("app/raw", Uint8Array.of(0xe4));
     const output = await fixture.mustRun(["-c", SETTINGS], withToken);
     expect(output).toBe("{'app/color': 'blue', 'app/raw': b'\\xe4'}\n");
-    const refusal = { code: 1, stderr: expect.stringContaining("status 401: ") };
+    const refusal = { code: 1, stderr: expect.stringMatching(/status 401: .*token/) };
     expect(await fixture.run(["-c", SETTINGS], PYTHON)).toMatchObject(refusal);
   });
 
@@ -150,7 +150,7 @@ describe.skipIf(!hasPython)("register of election.py", () => {
   it("raises an error before the block if the first write is refused", async () => {
     const fixture = await setUpFake((_, response) => response.writeHead(401).end());
     const code = 'from election import register\nwith register("a", "b"): print("started")';
-    const refusal = { code: 1, stdout: "", stderr: expect.stringContaining("status 401: ") };
+    const refusal = { code: 1, stdout: "", stderr: expect.stringMatching(/status 401: .*token/) };
     expect(await fixture.run(["-c", code], PYTHON)).toMatchObject(refusal);
   });
 
