@@ -75,6 +75,7 @@ describe.skipIf(lacksBrowser("the lessons"))("a lesson", () => {
     await user.press(/^Lesson ended early/);
     expect(await banner.count()).toBe(0);
     expect(await readStep()).toEqual(lessonStep);
+    expect(await page.getByText("Rule off:").count()).toBe(1);
 
     await user.press("Undo");
     await banner.waitFor();

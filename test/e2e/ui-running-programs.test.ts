@@ -177,7 +177,12 @@ describe.skipIf(lacksBrowser("the live page"))("the live page", () => {
       const holder = startLock(fixture, `"$0" kv put active lab-5 ${flags}; ${JOB}`);
       await waitForJob(holder);
       const { lease } = (await kv.get("active"))!;
-      await editRow(page, "active", "lab-6", /the key is deleted when the lease ends\. If a/);
+      await editRow(
+        page,
+        "active",
+        "lab-6",
+        / left\. The key is deleted when the lease ends\. If a/,
+      );
       expect(await kv.get("active")).toMatchObject({ value: "lab-6", lease });
       if (flags === "--while-locked") holder.write("done\n");
       else await kv.revokeLease(lease!);

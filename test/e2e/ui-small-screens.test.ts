@@ -185,7 +185,8 @@ describe.skipIf(lacksBrowser("small screens"))("the page on a small screen", () 
       for (const size of [{ width: 960, height: 485 }, { width: 1366, height: 577 }, PHONE]) {
         await page.keyboard.press("Home");
         await resize(page, size);
-        await page.keyboard.press("End");
+        // The second press goes to no other step, so it must not bring the nodes back.
+        for (const key of ["End", "End"]) await page.keyboard.press(key);
         await expectInView(page, `${row}, .climax-action button`);
         expect(await signsIn(`${row} th`)).toContain('"!"');
         expect(await signsIn(".logs td *")).not.toContain('"!"');

@@ -231,7 +231,7 @@ function CellMark(props: { node: NodeView; index: LogIndex; marks: Marks }): VNo
   const isEmpty = index > node.state!.lastIndex && overwrittenTermAt(node, index) === undefined;
   const label = isWrong ? `violation: ${marks.label}` : "the entry that the violation concerns";
   return (
-    <div class="cell-mark" data-is-wrong={isWrong} role="img" aria-label={label}>
+    <div class="cell-mark" role="img" aria-label={label}>
       {isEmpty && <span>missing</span>}
     </div>
   );

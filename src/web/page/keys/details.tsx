@@ -148,7 +148,7 @@ function DeleteDialog(props: { keys: Keys; seen: Reading; onClose: () => void })
   const { keys, seen, onClose } = props;
   const precondition = preconditionOf(seen);
   const reason = whyUnwritable(keys) ?? describeConflict(precondition, keys.reading!);
-  // A waiter can become the holder while the dialog is open.
+  // Use the newest reading while the key exists, because a waiter can become the holder.
   const warning = describeDeletion(keys.reading!.current === null ? seen : keys.reading!);
   const confirm = () => {
     if (reason !== null) return;

@@ -7,6 +7,7 @@
 
 import { whyReserved } from "../../portable/keys-api.ts";
 import type { Reading } from "./reading.ts";
+import { formatCountdown } from "./text.ts";
 
 const KEEPER_WARNING =
   "If a program keeps this key, as “raft kv put --keep” does, it writes its own value again.";
@@ -16,15 +17,17 @@ const RESERVED_KEY_EFFECTS = {
   holder:
     "This key holds a lock. If you delete it, any waiter takes over, even if the holder still runs. “raft lock” kills its command when it notices. With --restart, it then waits for the lock and runs the command again.",
   waiting:
-    "Deleting this key cancels nothing. A waiting “raft lock” joins the queue again, and runs its command when it gets the lock. To cancel the command, stop it on its machine.",
+    "If a “raft lock” still waits with this key, deleting the key cancels nothing. It later joins the queue again, and runs its command when it gets the lock. To cancel the command, stop it on its machine.",
   other: "A running program may depend on this key, and the page cannot restore it.",
 };
 
 /** Says what saving a draft does to the selected key. */
-export function describeSave({ current }: Reading): string {
+export function describeSave({ current, list }: Reading): string {
   if (current === null) return "Saving creates the key, without a lease.";
   if (!current.hasLease) return "Saving replaces the value below, unless it changes first.";
-  return `Saving keeps the lease, so the key is deleted when the lease ends. ${KEEPER_WARNING}`;
+  const lease = list.selected?.lease;
+  const left = lease ? `, with ${formatCountdown(lease.remainingMs)} left` : "";
+  return `Saving keeps the lease${left}. The key is deleted when the lease ends. ${KEEPER_WARNING}`;
 }
 
 /** Returns the warning for a deletion of the selected key, or null if it needs none. */

@@ -80,7 +80,7 @@ export function PlaygroundView(props: PlaygroundViewProps): VNode {
   const simulation = {
     inFlight: messagesInFlight(outcome, step).filter((message) => !drawn.includes(message)),
     showsValue: outcome.showsValue,
-    isDecided: verdict !== undefined && verdict.status !== "open",
+    hasVerdict: verdict !== undefined && verdict.status !== "open",
     buttons: !isIntroduction(run.scenario) && toggle,
     highlight: highlightOf(shown, visible.replay.steps[visible.playback.position]!, comparison),
     banners: (

@@ -26,7 +26,7 @@ export interface Playback {
   /** False if there is neither a later step nor an earlier one to play from. */
   readonly canPlay: boolean;
   readonly speed: number;
-  /** The number of times that the user has gone to a step or has started to play. */
+  /** The number of times that the user has gone to another step or has started to play. */
   readonly moveCount: number;
   /** Pauses and goes to a position, or to the nearest one that exists. */
   readonly seek: (position: number) => void;
@@ -89,7 +89,7 @@ export function usePlayback(
 
   const pause = () => setPlaying(false);
   const move = (target: number) => {
-    setMoveCount(moveCount + 1);
+    if (stepAt(target) !== steps[position]) setMoveCount(moveCount + 1);
     show(target);
   };
   const seek = (target: number) => {

@@ -63,7 +63,7 @@ interface StepViewProps {
     /** True to show the value that each node stores. */
     readonly showsValue: boolean;
     /** True if a challenge is solved or has failed at this step. */
-    readonly isDecided: boolean;
+    readonly hasVerdict: boolean;
     readonly highlight: Highlight | null;
     /** The prompt in the corner of the diagram, and the lines below it. */
     readonly banners: ComponentChildren;
@@ -108,11 +108,11 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
   useLayoutEffect(() => {
     if (beginsNote) sidePanels.current!.scrollTop = 0;
   }, [beginsNote, step.note?.title]);
-  useRevealViolation(sidePanels, marks !== null && subject === null);
+  useRevealViolation(sidePanels, marks !== null && subject === null ? highlight!.headline : null);
   return (
     <div class="replay" data-shows-terms={showsTerms} data-begins-note={beginsNote}>
       <Narration step={step} isPlaying={playback.isPlaying} highlight={highlight} />
-      <DiagramPanel moveCount={playback.moveCount} isDecided={simulation?.isDecided ?? false}>
+      <DiagramPanel moveCount={playback.moveCount} hasVerdict={simulation?.hasVerdict ?? false}>
         <ClusterDiagram
           {...{ scene, actor, selection, inFlight, values, showsClient, marks }}
           selectsLinks={simulation !== undefined}
@@ -144,7 +144,7 @@ export function StepView({ replay, playback, simulation, children }: StepViewPro
 }
 
 interface DiagramPanelProps extends Pick<Playback, "moveCount"> {
-  readonly isDecided: boolean;
+  readonly hasVerdict: boolean;
   readonly children: ComponentChildren;
 }
 
@@ -152,10 +152,10 @@ interface DiagramPanelProps extends Pick<Playback, "moveCount"> {
  * Brings the nodes into view when the user plays or steps, and at a verdict. A replay that advances
  * by itself does not scroll. The panels of a result scroll after this one, so they take precedence.
  */
-function DiagramPanel({ moveCount, isDecided, children }: DiagramPanelProps): VNode {
+function DiagramPanel({ moveCount, hasVerdict, children }: DiagramPanelProps): VNode {
   const panel = useRef<HTMLElement>(null);
   useReveal(panel, moveCount === 0 ? null : moveCount);
-  useReveal(panel, isDecided ? "verdict" : null);
+  useReveal(panel, hasVerdict ? "verdict" : null);
   return (
     <section ref={panel} class="panel replay-diagram" aria-label="Cluster" tabIndex={-1}>
       {children}
@@ -163,16 +163,20 @@ function DiagramPanel({ moveCount, isDecided, children }: DiagramPanelProps): VN
   );
 }
 
-/** Brings the rows and the panel of a violation into view, as far as they fit together. */
-function useRevealViolation(panels: RefObject<HTMLElement | null>, isShown: boolean): void {
+/**
+ * Brings the rows and the panel of a violation into view, as far as they fit together.
+ *
+ * @param headline - The sentence that describes the violation, or null if none is shown.
+ */
+function useRevealViolation(panels: RefObject<HTMLElement | null>, headline: string | null): void {
   useLayoutEffect(() => {
-    if (!isShown) return;
+    if (headline === null) return;
     // The most important part comes last, because it may push the others out of view.
     for (const selector of ["tr:has(.cell-mark)", 'tr:has([data-marked="true"])', ".climax"]) {
       for (const part of panels.current!.querySelectorAll(selector))
         part.scrollIntoView({ block: "nearest" });
     }
-  }, [panels, isShown]);
+  }, [panels, headline]);
 }
 
 /** Returns the statuses that have occurred up to a step. */
