@@ -37,7 +37,7 @@ export const importSubcommand: KvSubcommand<ImportArguments> = {
     };
   },
   async run(request, args, context) {
-    const { importFile } = await import("./import-file.ts");
+    const { importFile } = await import("./import/file.ts");
     return withClient(args, context, (client) => importFile(request, client, context), {
       defaultTimeoutMs: IMPORT_TIMEOUT_MS,
       reportsLongWait: false,

@@ -1,12 +1,12 @@
 /** Runs the transactions that import a list, and explains how far a failed import has come. */
 
-import { isRaftError, RaftError } from "../../client/errors.ts";
-import type { HeldLock } from "../../client/lock/keys.ts";
-import { advice, formatCount, lines } from "../../diagnostics/format.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { CommandError, EXIT } from "../../cli/exit-codes.ts";
-import { ImportProgress } from "./import-progress.ts";
+import { isRaftError, RaftError } from "../../../client/errors.ts";
+import type { HeldLock } from "../../../client/lock/keys.ts";
+import { advice, formatCount, lines } from "../../../diagnostics/format.ts";
+import type { CommandClient } from "../../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../../cli/command.ts";
+import { CommandError, EXIT } from "../../../cli/exit-codes.ts";
+import { ImportProgress } from "./progress.ts";
 import type { Transactions } from "./list-transactions.ts";
 
 /** How an import runs its transactions. */

@@ -1,6 +1,6 @@
 /** Shows the progress of `raft kv import`. */
 
-import type { CommandContext } from "../../cli/command.ts";
+import type { CommandContext } from "../../../cli/command.ts";
 
 /** The interval between lines of progress if standard error is not a terminal. */
 const LINE_INTERVAL_MS = 2_000;

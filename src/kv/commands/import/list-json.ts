@@ -10,8 +10,8 @@
  */
 
 import { type JSONPath, type JSONVisitor, visit } from "jsonc-parser";
-import { quoted } from "../../base/text.ts";
-import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
+import { quoted } from "../../../base/text.ts";
+import { truncateToWidth } from "../../../diagnostics/terminal-width.ts";
 import { BARE_LIST_REMEDY, KeyListError, LIST_FORM, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
 import { explainSyntaxError } from "./list-syntax.ts";
 

@@ -2,14 +2,14 @@
 
 import * as fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
-import { toTransactions } from "../../../../src/kv/commands/list-transactions.ts";
-import { fieldJson } from "../../../../src/client/json.ts";
-import { printableJson } from "../../../../src/base/text.ts";
-import { toCommand, toTxn } from "../../../../src/client/kv/conversions.ts";
-import { fence } from "../../../../src/client/kv/fencing.ts";
-import type { HeldLock } from "../../../../src/client/lock/keys.ts";
-import { MAX_REQUEST_BYTES } from "../../../../src/formats/kv/limits.ts";
+import { parseKeyList } from "../../../../../src/kv/commands/import/list-items.ts";
+import { toTransactions } from "../../../../../src/kv/commands/import/list-transactions.ts";
+import { fieldJson } from "../../../../../src/client/json.ts";
+import { printableJson } from "../../../../../src/base/text.ts";
+import { toCommand, toTxn } from "../../../../../src/client/kv/conversions.ts";
+import { fence } from "../../../../../src/client/kv/fencing.ts";
+import type { HeldLock } from "../../../../../src/client/lock/keys.ts";
+import { MAX_REQUEST_BYTES } from "../../../../../src/formats/kv/limits.ts";
 
 const listOf = (...keys: unknown[]) => JSON.stringify({ keys });
 const valuesOf = (...sizes: number[]) =>

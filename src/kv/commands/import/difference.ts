@@ -1,11 +1,11 @@
 /** Compares the keys of a prefix with a list, for `raft kv import --sync`. Performs no I/O. */
 
-import { printableJson, quoted } from "../../base/text.ts";
-import type { KvPage } from "../../client/kv/types.ts";
-import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import { type KeyString, toKeyString } from "../../formats/kv/keys.ts";
-import { isExported, lacksSeparator } from "./export-keys.ts";
-import type { CheckedList, ValueString } from "./key-list.ts";
+import { printableJson, quoted } from "../../../base/text.ts";
+import type { KvPage } from "../../../client/kv/types.ts";
+import { truncateToWidth } from "../../../diagnostics/terminal-width.ts";
+import { type KeyString, toKeyString } from "../../../formats/kv/keys.ts";
+import { isExported, lacksSeparator } from "../export-keys.ts";
+import type { CheckedList, ValueString } from "./list-items.ts";
 import { formatKey, KeyListError, MAX_SHOWN_COLUMNS } from "./list-errors.ts";
 import type { Write } from "./list-transactions.ts";
 

@@ -3,10 +3,10 @@
  * such a file, so each error names the item. Performs no I/O.
  */
 
-import { quoted } from "../../base/text.ts";
-import { LOCKS_PREFIX } from "../../client/lock/keys.ts";
-import type { KeyString } from "../../formats/kv/keys.ts";
-import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
+import { quoted } from "../../../base/text.ts";
+import { LOCKS_PREFIX } from "../../../client/lock/keys.ts";
+import type { KeyString } from "../../../formats/kv/keys.ts";
+import { SNAPSHOTS_PREFIX } from "../../../formats/snapshot-head.ts";
 import { formatKey, KeyListError, LIST_FORM } from "./list-errors.ts";
 import {
   has,

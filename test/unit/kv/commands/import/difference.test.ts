@@ -1,13 +1,16 @@
 /** Tests the checks that keep `raft kv import --sync` inside its prefix. */
 
 import { describe, expect, it } from "vitest";
-import { toKeyString } from "../../../../src/formats/kv/keys.ts";
+import { toKeyString } from "../../../../../src/formats/kv/keys.ts";
 import {
   type Change,
   checkDeletions,
   checkListForPrefix,
-} from "../../../../src/kv/commands/difference.ts";
-import { type CheckedList, parseKeyList } from "../../../../src/kv/commands/key-list.ts";
+} from "../../../../../src/kv/commands/import/difference.ts";
+import {
+  type CheckedList,
+  parseKeyList,
+} from "../../../../../src/kv/commands/import/list-items.ts";
 
 function listOf(prefix: string | null, ...keys: string[]): CheckedList {
   return parseKeyList(JSON.stringify({ prefix, keys: keys.map((key) => ({ key, value: "" })) }));

@@ -1,8 +1,8 @@
 /** Defines the error for a list that `raft kv import` refuses, and the parts of its messages. */
 
-import { truncateToWidth } from "../../diagnostics/terminal-width.ts";
-import { fromKeyString, type KeyString } from "../../formats/kv/keys.ts";
-import { formatBytes } from "../../cli/output/entries.ts";
+import { truncateToWidth } from "../../../diagnostics/terminal-width.ts";
+import { fromKeyString, type KeyString } from "../../../formats/kv/keys.ts";
+import { formatBytes } from "../../../cli/output/entries.ts";
 
 /** The number of terminal columns of a key or a field's name that an error message repeats. */
 export const MAX_SHOWN_COLUMNS = 60;

@@ -1,20 +1,20 @@
 /** Opens the input of `raft kv import`, which is either a list of keys or a snapshot of etcd. */
 
-import type { DiskFile } from "../../base/os/disk.ts";
-import { checkAccess, isDirectory, isRegularFile, realPath } from "../../base/os/file-system.ts";
-import { openInputFile } from "../../base/os/real-disk.ts";
-import { decodeTextFile } from "../../base/os/text-file.ts";
-import { absolutePath } from "../../client/lookup/paths.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { importList, readList } from "./import-list.ts";
-import { formatInputAdvice, formatRestoreAdvice, importSnapshot } from "./import-snapshot.ts";
-import { MAX_LIST_BYTES } from "./key-list.ts";
+import type { DiskFile } from "../../../base/os/disk.ts";
+import { checkAccess, isDirectory, isRegularFile, realPath } from "../../../base/os/file-system.ts";
+import { openInputFile } from "../../../base/os/real-disk.ts";
+import { decodeTextFile } from "../../../base/os/text-file.ts";
+import { absolutePath } from "../../../client/lookup/paths.ts";
+import type { CommandSuggestions } from "../../../diagnostics/command-suggestions.ts";
+import type { CommandClient } from "../../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../../cli/exit-codes.ts";
+import { importList, readList } from "./list.ts";
+import { formatInputAdvice, formatRestoreAdvice, importSnapshot } from "./snapshot.ts";
+import { MAX_LIST_BYTES } from "./list-items.ts";
 import { KeyListError } from "./list-errors.ts";
-import { readInput } from "./io.ts";
-import type { ImportArguments } from "./request.ts";
+import { readInput } from "../io.ts";
+import type { ImportArguments } from "../request.ts";
 import { syncPrefix } from "./sync.ts";
 
 /** The number of bytes at the start of the input in which a list must begin. */

@@ -1,26 +1,26 @@
 /** Imports a file of `etcdctl snapshot save`, with its revisions, history and leases. */
 
 import { dirname } from "node:path";
-import { printableJson, shellQuote } from "../../base/text.ts";
-import { isRaftError, SAFE_TO_RETRY } from "../../client/errors.ts";
-import { randomSenderId } from "../../base/os/entropy.ts";
-import type { CommandSuggestions } from "../../diagnostics/command-suggestions.ts";
-import { advice, formatCount, formatSize, labeled } from "../../diagnostics/format.ts";
-import type { ImportError } from "../etcd/snapshot-file/errors.ts";
-import type { ImportPhase } from "../etcd/snapshot-file/importer.ts";
-import type { SnapshotSummary } from "../etcd/snapshot-file/reader.ts";
-import { absolutePath } from "../../client/lookup/paths.ts";
-import type { DiskFile } from "../../base/os/disk.ts";
-import { systemEntropy } from "../../base/os/entropy.ts";
-import { STATE_MACHINES_WARNING } from "../../diagnostics/request-failures.ts";
-import { requiredQuotaBytes, type RevisionRange } from "../../formats/kv/import.ts";
-import { MAX_QUOTA_BYTES } from "../../formats/kv/limits.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { tryInspect } from "../../cli/host/node-data.ts";
-import { ImportProgress } from "./import-progress.ts";
-import type { ImportArguments } from "./request.ts";
+import { printableJson, shellQuote } from "../../../base/text.ts";
+import { isRaftError, SAFE_TO_RETRY } from "../../../client/errors.ts";
+import { randomSenderId } from "../../../base/os/entropy.ts";
+import type { CommandSuggestions } from "../../../diagnostics/command-suggestions.ts";
+import { advice, formatCount, formatSize, labeled } from "../../../diagnostics/format.ts";
+import type { ImportError } from "../../etcd/snapshot-file/errors.ts";
+import type { ImportPhase } from "../../etcd/snapshot-file/importer.ts";
+import type { SnapshotSummary } from "../../etcd/snapshot-file/reader.ts";
+import { absolutePath } from "../../../client/lookup/paths.ts";
+import type { DiskFile } from "../../../base/os/disk.ts";
+import { systemEntropy } from "../../../base/os/entropy.ts";
+import { STATE_MACHINES_WARNING } from "../../../diagnostics/request-failures.ts";
+import { requiredQuotaBytes, type RevisionRange } from "../../../formats/kv/import.ts";
+import { MAX_QUOTA_BYTES } from "../../../formats/kv/limits.ts";
+import type { CommandClient } from "../../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../../cli/command.ts";
+import { CommandError, EXIT, type ExitCode } from "../../../cli/exit-codes.ts";
+import { tryInspect } from "../../../cli/host/node-data.ts";
+import { ImportProgress } from "./progress.ts";
+import type { ImportArguments } from "../request.ts";
 
 /** The factor by which a suggested quota exceeds the need, so that the store can still grow. */
 const QUOTA_MARGIN = 1.25;
@@ -42,9 +42,9 @@ export async function importSnapshot(
 ): Promise<ExitCode> {
   const { client, suggestions } = commandClient;
   // Load this code only now, because the import of a list does not need it.
-  const { ImportError } = await import("../etcd/snapshot-file/errors.ts");
-  const { Importer } = await import("../etcd/snapshot-file/importer.ts");
-  const { SnapshotFile } = await import("../etcd/snapshot-file/reader.ts");
+  const { ImportError } = await import("../../etcd/snapshot-file/errors.ts");
+  const { Importer } = await import("../../etcd/snapshot-file/importer.ts");
+  const { SnapshotFile } = await import("../../etcd/snapshot-file/reader.ts");
   const { clock, signal } = context;
   const path = request.path;
   const progress = new ImportProgress(context);

@@ -1,19 +1,19 @@
 /** Imports a list of keys from raft, Consul or etcd, with ordinary transactions. */
 
-import { decodeTextFileStrictly } from "../../base/os/text-file.ts";
-import { printableJson } from "../../base/text.ts";
-import { LOCKS_PREFIX } from "../../client/lock/keys.ts";
-import { formatCount, formatSize, labeled, lines } from "../../diagnostics/format.ts";
-import { SNAPSHOTS_PREFIX } from "../../formats/snapshot-head.ts";
-import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { runTransactions } from "./import-writes.ts";
-import { type CheckedList, MAX_LIST_BYTES, parseKeyList } from "./key-list.ts";
+import { decodeTextFileStrictly } from "../../../base/os/text-file.ts";
+import { printableJson } from "../../../base/text.ts";
+import { LOCKS_PREFIX } from "../../../client/lock/keys.ts";
+import { formatCount, formatSize, labeled, lines } from "../../../diagnostics/format.ts";
+import { SNAPSHOTS_PREFIX } from "../../../formats/snapshot-head.ts";
+import { inheritedFence } from "../../../cli/cluster/inherited-cluster.ts";
+import type { CommandClient } from "../../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../../cli/command.ts";
+import { EXIT, type ExitCode } from "../../../cli/exit-codes.ts";
+import { runTransactions } from "./writes.ts";
+import { type CheckedList, MAX_LIST_BYTES, parseKeyList } from "./list-items.ts";
 import { KeyListError } from "./list-errors.ts";
 import { toTransactions } from "./list-transactions.ts";
-import type { ImportArguments } from "./request.ts";
+import type { ImportArguments } from "../request.ts";
 
 /** The number of transactions in flight. Together they have at most 12 MiB. */
 const MAX_IN_FLIGHT = 8;

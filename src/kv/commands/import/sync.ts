@@ -1,17 +1,17 @@
 /** Implements `raft kv import --sync`, which makes a prefix equal to a list. */
 
-import { printableJson, quoted, shellQuote } from "../../base/text.ts";
-import { isRaftError } from "../../client/errors.ts";
-import { fieldJson } from "../../client/json.ts";
-import { advice, formatCount, lines } from "../../diagnostics/format.ts";
-import { fromKeyString } from "../../formats/kv/keys.ts";
-import { inheritedFence } from "../../cli/cluster/inherited-cluster.ts";
-import type { CommandClient } from "../../cli/cluster/with-client.ts";
-import type { CommandContext } from "../../cli/command.ts";
-import { confirmAction, reportCluster } from "../../cli/confirmation.ts";
-import { CommandError, EXIT, type ExitCode } from "../../cli/exit-codes.ts";
-import { formatBytes } from "../../cli/output/entries.ts";
-import type { Terminal } from "../../cli/output/terminal.ts";
+import { printableJson, quoted, shellQuote } from "../../../base/text.ts";
+import { isRaftError } from "../../../client/errors.ts";
+import { fieldJson } from "../../../client/json.ts";
+import { advice, formatCount, lines } from "../../../diagnostics/format.ts";
+import { fromKeyString } from "../../../formats/kv/keys.ts";
+import { inheritedFence } from "../../../cli/cluster/inherited-cluster.ts";
+import type { CommandClient } from "../../../cli/cluster/with-client.ts";
+import type { CommandContext } from "../../../cli/command.ts";
+import { confirmAction, reportCluster } from "../../../cli/confirmation.ts";
+import { CommandError, EXIT, type ExitCode } from "../../../cli/exit-codes.ts";
+import { formatBytes } from "../../../cli/output/entries.ts";
+import type { Terminal } from "../../../cli/output/terminal.ts";
 import {
   type Change,
   checkDeletions,
@@ -19,14 +19,14 @@ import {
   findChanges,
   isSameDifference,
 } from "./difference.ts";
-import { explainKvError, readRemedies } from "./failures.ts";
-import { formatListNotes } from "./import-list.ts";
-import { runTransactions } from "./import-writes.ts";
-import type { CheckedList } from "./key-list.ts";
-import { formatListedValue } from "./keys.ts";
+import { explainKvError, readRemedies } from "../failures.ts";
+import { formatListNotes } from "./list.ts";
+import { runTransactions } from "./writes.ts";
+import type { CheckedList } from "./list-items.ts";
+import { formatListedValue } from "../values.ts";
 import { KeyListError } from "./list-errors.ts";
 import { toTransactions } from "./list-transactions.ts";
-import type { ImportArguments } from "./request.ts";
+import type { ImportArguments } from "../request.ts";
 
 /** The number of characters of output that are collected before they are written. */
 const OUTPUT_BATCH_LENGTH = 65_536;

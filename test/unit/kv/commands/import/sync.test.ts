@@ -1,13 +1,13 @@
 /** Tests the read with which `raft kv import --sync` checks its result. */
 
 import { describe, expect, it } from "vitest";
-import type { CommandClient } from "../../../../src/cli/cluster/with-client.ts";
-import type { CommandContext } from "../../../../src/cli/command.ts";
-import { RaftError } from "../../../../src/client/errors.ts";
-import type { KvListOptions, KvPage } from "../../../../src/client/kv/types.ts";
-import { parseKeyList } from "../../../../src/kv/commands/key-list.ts";
-import type { ImportArguments } from "../../../../src/kv/commands/request.ts";
-import { syncPrefix } from "../../../../src/kv/commands/sync.ts";
+import type { CommandClient } from "../../../../../src/cli/cluster/with-client.ts";
+import type { CommandContext } from "../../../../../src/cli/command.ts";
+import { RaftError } from "../../../../../src/client/errors.ts";
+import type { KvListOptions, KvPage } from "../../../../../src/client/kv/types.ts";
+import { parseKeyList } from "../../../../../src/kv/commands/import/list-items.ts";
+import type { ImportArguments } from "../../../../../src/kv/commands/request.ts";
+import { syncPrefix } from "../../../../../src/kv/commands/import/sync.ts";
 
 describe("syncPrefix", () => {
   it("exits with code 5 if it cannot read the revision of its last write", async () => {

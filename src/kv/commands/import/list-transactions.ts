@@ -3,15 +3,15 @@
  * time, because millions of byte arrays would take gigabytes. Performs no I/O.
  */
 
-import { toTxn } from "../../client/kv/conversions.ts";
-import { fence } from "../../client/kv/fencing.ts";
-import type { KvTransaction } from "../../client/kv/types.ts";
-import type { HeldLock } from "../../client/lock/keys.ts";
-import { formatSize } from "../../diagnostics/format.ts";
-import { encodeCommand } from "../../formats/kv/commands.ts";
-import type { KeyString } from "../../formats/kv/keys.ts";
-import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../formats/kv/limits.ts";
-import type { ValueString } from "./key-list.ts";
+import { toTxn } from "../../../client/kv/conversions.ts";
+import { fence } from "../../../client/kv/fencing.ts";
+import type { KvTransaction } from "../../../client/kv/types.ts";
+import type { HeldLock } from "../../../client/lock/keys.ts";
+import { formatSize } from "../../../diagnostics/format.ts";
+import { encodeCommand } from "../../../formats/kv/commands.ts";
+import type { KeyString } from "../../../formats/kv/keys.ts";
+import { MAX_REQUEST_BYTES, MAX_TXN_OPERATIONS } from "../../../formats/kv/limits.ts";
+import type { ValueString } from "./list-items.ts";
 import { formatKey, KeyListError } from "./list-errors.ts";
 
 /** One key to put or delete. */
