@@ -6,7 +6,7 @@ import { leaderJson, statusJson } from "../client/json.ts";
 import type { LeaderInfo } from "../client/types.ts";
 import { handleAppend } from "./append-route.ts";
 import { Semaphore } from "../client/semaphore.ts";
-import { KeyReads } from "./key-reads.ts";
+import { StoreReadSlots } from "./store-read-slots.ts";
 import { SharedCalls } from "./concurrency.ts";
 import { KvFeed } from "./kv-feed.ts";
 import { addKvRoutes } from "./kv-routes.ts";
@@ -55,7 +55,7 @@ export function createRouter(
   app.get("/log", (context) => handleReadLog(readDeps, context));
   app.get("/log/:index", (context) => handleReadEntry(readDeps, context));
   // The store has its own limits, so that its outage does not delay the reads of the log.
-  const listReads = new KeyReads(MAX_RANGE_READS);
+  const listReads = new StoreReadSlots(MAX_RANGE_READS);
   addKvRoutes(app, deps.kv, {
     client,
     fencedKv: client.separateKv(),
@@ -64,7 +64,7 @@ export function createRouter(
     feed: kvFeed,
     listWaits: new ListWaits(clock, listReads.current),
     rangeReads: listReads,
-    pointReads: new KeyReads(MAX_POINT_READS),
+    pointReads: new StoreReadSlots(MAX_POINT_READS),
     renewals: new SharedCalls(clock),
     budget,
     clock,

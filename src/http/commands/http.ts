@@ -13,7 +13,7 @@ import {
 import { DEFAULT_CALL_TIMEOUT_MS, DEFAULT_SEND_TIMEOUT_MS } from "../../client/timeouts.ts";
 import { advice, shellQuote } from "../../diagnostics/format.ts";
 import { MAX_MEMORY_BYTES, openGateway } from "../gateway.ts";
-import { KeyRequirement } from "../key-requirement.ts";
+import { ClusterKeyRequirement } from "../cluster-key-requirement.ts";
 import type { ParentStatus } from "../../node/parent-status.ts";
 import type { ParentNode } from "../parent-node.ts";
 import { Problem } from "../problem.ts";
@@ -87,7 +87,7 @@ export const httpCommand = defineRaftCommand({
       const log = openLog(cluster);
       // Ask the cluster and not the parent, because the gateway serves data that its node may lack.
       const revocations = client.pollRevocations.bind(client);
-      const requirement = new KeyRequirement(client, () => localHosts("both"), clock);
+      const requirement = new ClusterKeyRequirement(client, () => localHosts("both"), clock);
       const tls = await startTls(address, target, log, context, revocations, {
         restrictKey: (key) => requirement.withoutDroppedKey(key),
       });

@@ -1,4 +1,6 @@
-/** Limits the concurrent reads of keys, and tells the clients of failed ones about `stale=1`. */
+/**
+ * Limits the concurrent reads of the store, and tells the clients of failed ones about `stale=1`.
+ */
 
 import { formatStaleAdvice } from "../client/kv/errors.ts";
 import type { KvGetOptions } from "../client/kv/types.ts";
@@ -10,7 +12,7 @@ import { Problem, toProblem } from "./problem.ts";
  * reads occupy all slots until they time out, and then fail every read that waits for one. So does
  * a stale read of a revision that no surviving node has, so those with a revision are separate too.
  */
-export class KeyReads {
+export class StoreReadSlots {
   /** The slots of the linearizable reads. */
   readonly current: Semaphore;
   readonly #stale: Semaphore;

@@ -17,7 +17,7 @@ import { type ClusterKey, withoutPreviousKey } from "../network/transport/key.ts
 const ANSWER_MS = 2_000;
 
 /** Asks the nodes what a client of this machine may do without the newest key. */
-export class KeyRequirement {
+export class ClusterKeyRequirement {
   readonly #client: Pick<RaftClient, "status">;
   readonly #localHosts: () => readonly string[];
   readonly #clock: Pick<Clock, "monotonicMs">;

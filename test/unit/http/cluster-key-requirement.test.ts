@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { RaftError } from "../../../src/client/errors.ts";
 import type { ClusterStatus } from "../../../src/client/types.ts";
-import { KeyRequirement } from "../../../src/http/key-requirement.ts";
+import { ClusterKeyRequirement } from "../../../src/http/cluster-key-requirement.ts";
 import { fingerprintOf, withPreviousKey } from "../../../src/network/transport/key.ts";
 import { KEY_A, KEY_B } from "../../support/service/certificates.ts";
 import { stub } from "../../support/stub.ts";
@@ -37,7 +37,9 @@ function setUp(host: string): (reports: Reports | null) => Promise<readonly stri
     reports === null
       ? Promise.reject(new RaftError("NO_RESPONSE", "no node responds"))
       : Promise.resolve(stub<ClusterStatus>({ nodes, reports }));
-  const requirement = new KeyRequirement({ status }, () => [host], { monotonicMs: () => nowMs });
+  const requirement = new ClusterKeyRequirement({ status }, () => [host], {
+    monotonicMs: () => nowMs,
+  });
   return async (next) => {
     reports = next;
     nowMs += 2_000;
@@ -47,7 +49,7 @@ function setUp(host: string): (reports: Reports | null) => Promise<readonly stri
   };
 }
 
-describe("KeyRequirement", () => {
+describe("ClusterKeyRequirement", () => {
   it("opens a member's machine only while the nodes answer that they need no key", async () => {
     const optionalAfter = setUp("10.0.0.1");
     expect(await optionalAfter(null)).toEqual([]);
@@ -73,7 +75,7 @@ describe("KeyRequirement", () => {
   });
 });
 
-describe("KeyRequirement.withoutDroppedKey", () => {
+describe("ClusterKeyRequirement.withoutDroppedKey", () => {
   const ROTATING = withPreviousKey(KEY_B, KEY_A);
   const [a, b] = [fingerprintOf(KEY_A), fingerprintOf(KEY_B)];
   const reportOf = (current: string, previous: string | null, state = "member") => ({
@@ -89,7 +91,9 @@ describe("KeyRequirement.withoutDroppedKey", () => {
       reports === null
         ? Promise.reject(new RaftError("NO_RESPONSE", "no node responds"))
         : Promise.resolve({ reports } as ClusterStatus);
-    const requirement = new KeyRequirement({ status }, () => [], { monotonicMs: () => nowMs });
+    const requirement = new ClusterKeyRequirement({ status }, () => [], {
+      monotonicMs: () => nowMs,
+    });
     const acceptsAfter = async (next: typeof reports): Promise<boolean> => {
       reports = next;
       nowMs += 2_000;
