@@ -148,7 +148,7 @@ describe.skipIf(!hasPython)("register of election.py", () => {
   });
 
   it("raises an error before the block if the first write is refused", async () => {
-    const fixture = await setUpFake((_, response) => response.writeHead(401).end());
+    const fixture = await setUpFake((_, response) => response.writeHead(401).end("no token"));
     const code = 'from election import register\nwith register("a", "b"): print("started")';
     const refusal = { code: 1, stdout: "", stderr: expect.stringMatching(/status 401: .*token/) };
     expect(await fixture.run(["-c", code], PYTHON)).toMatchObject(refusal);
