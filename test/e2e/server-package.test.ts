@@ -283,9 +283,14 @@ describe.skipIf(process.platform !== "linux")("the package raft-lan-server", () 
   });
 
   const manifest = join(modules, PLATFORM_PACKAGE, "package.json");
+  const bothRemedies = `[^]*registry[^]*${PLATFORM_PACKAGE}@\\d[^]*${PLATFORM_PACKAGE}-.*tgz`;
   it.each([
-    ["missing", () => renameSync(manifest, `${manifest}.old`), "is not installed"],
-    ["older", () => writeFileSync(manifest, '{"version":"1.0.0"}'), "has version 1.0.0, but"],
+    ["missing", () => renameSync(manifest, `${manifest}.old`), `is not installed${bothRemedies}`],
+    [
+      "older",
+      () => writeFileSync(manifest, '{"version":"1.0.0"}'),
+      `has version 1.0.0, but${bothRemedies}`,
+    ],
     ["not executable", () => chmodSync(executable, 0o644), "failed with EACCES"],
   ])("explains that the platform's package is %s", async (_, damage, reason) => {
     const original = readFileSync(manifest);
