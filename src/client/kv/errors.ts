@@ -229,7 +229,7 @@ export function formatStaleAdvice(
 ): string | null {
   if (!isRaftError(error, "NO_LEADER")) return null;
   return wasStale
-    ? "No reachable node could serve a stale read either. A node that has restarted during the outage cannot answer, and neither can one of raft 4.0.0."
+    ? "No reachable node could serve a stale read either. A node that has restarted during the outage cannot answer."
     : `To accept data that may be out of date, use ${option}.`;
 }
 
