@@ -23,7 +23,7 @@ export function findExecutable(): string {
     `If it came from a release's files, install the one for this machine:\n    npm install ./${name}-${version}.tgz`;
   throw unavailable(
     found === null
-      ? `the package ${name} is not installed\nIt has the executable that ${SERVER_PACKAGE} runs. Do not use --omit=optional, copy node_modules from another platform, or bundle ${SERVER_PACKAGE}. Add the package: ${install}`
+      ? `the package ${name} is not installed\nIt has the executable that ${SERVER_PACKAGE} runs. Do not use --omit=optional, copy node_modules from another platform, or bundle ${SERVER_PACKAGE}. Instead, ${install}`
       : `${name} has version ${found.version}, but ${SERVER_PACKAGE} has version ${version}\nIf you have just upgraded both, restart this program. Otherwise, ${install}`,
   );
 }

@@ -40,7 +40,10 @@ export const MAX_QUOTA_BYTES = 2 ** 31;
  */
 export const MAX_REQUEST_BYTES = 1_572_864;
 
-/** The shortest TTL of a lease, in seconds. A shorter one is raised to this value. */
+/**
+ * The shortest TTL of a lease, in seconds. The store raises a shorter one to this value. Only the
+ * etcd port passes such a TTL on, and the other interfaces reject it.
+ */
 export const MIN_LEASE_TTL_SECONDS = 2;
 
 /** The longest TTL of a lease, in seconds. A longer one is rejected, as in etcd. */
