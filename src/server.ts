@@ -1,6 +1,6 @@
 /**
  * The entry point of the package `raft-lan-server`, which runs a node as a child of the calling
- * process, on Node.js and on Bun. Keys and `RaftError` come from the package `raft-lan`.
+ * process, on Node.js and on Bun. Cluster keys and `RaftError` come from `raft-lan`.
  */
 
 export type { RunningNode } from "./npm/node-process.ts";

@@ -27,11 +27,11 @@ export interface ConnectOptions extends Partial<ClientOptions> {
   readonly keyFile?: string;
 }
 
-/** The settings of a client whose cluster and key are known. */
+/** The settings of a client whose cluster and cluster key are known. */
 export interface ClientOptions {
   /**
-   * The cluster's name and key, from `parseKeyFile`, `generateKey` or `unauthenticatedKey`. A
-   * client that is given a key reads no environment variables and no files.
+   * The cluster's name and its cluster key or client key, from `parseKeyFile`, `generateKey` or
+   * `unauthenticatedKey`. A client with this option reads no environment variables and no files.
    */
   readonly key: ClusterKey;
   /**
@@ -50,17 +50,17 @@ export interface ClientOptions {
   readonly ownLogIds?: () => readonly ClusterId[];
   /**
    * Returns the IDs of the user's local nodes that have the cluster's name. If there is one, the
-   * client keeps trying if a cluster without a key refuses this machine.
+   * client keeps trying if a cluster without a cluster key refuses this machine.
    *
    * @internal
    */
   readonly ownNodeIds?: () => readonly NodeId[];
   /**
-   * Returns the current key, typically by reading the key file again, or null if there is none.
-   * A long-running client needs this to follow a key rotation. The client starts to use the
-   * returned key within seconds, and retains its old key while the nodes may need it. The function
-   * is called at most five times a second, and must not throw. If `connect` finds the key file
-   * itself, the default reads that file.
+   * Returns the current cluster key or client key, typically by reading the key file again, or null
+   * if there is none. A long-running client needs this to follow a key rotation. The client starts
+   * to use the returned key within seconds, and retains its old key while the nodes may need it.
+   * The function is called at most five times a second, and must not throw. If `connect` finds the
+   * key file itself, the default reads that file.
    */
   readonly reloadKey?: () => ClusterKey | null;
   /**

@@ -229,7 +229,7 @@ export interface NodeStatus {
 export interface ClusterStatus {
   /** The name of the cluster. */
   readonly cluster: string;
-  /** "key" if the cluster requires a secret key, or "none" if it has no authentication. */
+  /** "key" if the cluster requires a cluster key, or "none" if it has no authentication. */
   readonly auth: "none" | "key";
   /** False while the cluster is still waiting for its initial members. */
   readonly bootstrapped: boolean;
@@ -306,8 +306,8 @@ export interface DiscoveredCluster {
   readonly clusterId: string | null;
   readonly auth: "none" | "key";
   /**
-   * Whether the cluster has the same name as the client's cluster but a different key. Also true if
-   * it uses another protocol version, because keys depend on that version.
+   * Whether the cluster has the same name as the client's cluster but a different cluster key. Also
+   * true if it uses another protocol version, because keys depend on that version.
    */
   readonly keyDiffers: boolean;
   /** The cluster's protocol version relative to the client's. Communication requires "same". */
@@ -344,8 +344,8 @@ export interface UnreachableDetails {
   /** The clusters that did respond to discovery, whatever their names and keys. */
   readonly discovered: readonly DiscoveredCluster[];
   /**
-   * The obstacles that the client detected, such as a firewall, a different key, or a peer whose
-   * host name cannot be resolved.
+   * The obstacles that the client detected, such as a firewall, a different cluster key, or a peer
+   * whose host name cannot be resolved.
    */
   readonly diagnostics: readonly Diagnostic[];
 }

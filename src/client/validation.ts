@@ -206,11 +206,14 @@ export const RULES = {
   port: integerBetween(0, 65_535),
   id: stringWhere("32 lowercase hex digits", (text) => /^[0-9a-f]{32}$/.test(text)),
   clusterName: CLUSTER_NAME,
-  key: objectWith("a key from generateKey, parseKeyFile or unauthenticatedKey", {
-    cluster: CLUSTER_NAME,
-    client: BYTES,
-    staticPublicKey: BYTES,
-  }),
+  key: objectWith(
+    "a cluster key or client key from generateKey, parseKeyFile or unauthenticatedKey",
+    {
+      cluster: CLUSTER_NAME,
+      client: BYTES,
+      staticPublicKey: BYTES,
+    },
+  ),
   peers: arrayOf(
     stringWhere("HOST, HOST:PORT or ID=HOST:PORT", (text) => parsePeer(text) !== null),
   ),

@@ -47,8 +47,8 @@ export function formatKeyLocation(cluster: string): string {
  */
 export function formatMissingKeyAdvice(suggestions: CommandSuggestions): string {
   return advice(
-    `If another node of the cluster has a key, copy its raft.key to this machine, or name a copy with --key-file FILE. ${formatKeyLocation(suggestions.cluster)}\n` +
-      "Only if no node has a key, create one (if the cluster is running, use 'key rotate' instead):",
+    `If another node has a cluster key, copy its raft.key to this machine, or name a copy with --key-file FILE. ${formatKeyLocation(suggestions.cluster)}\n` +
+      "Only if no node has a cluster key, create one (if the cluster is running, use 'key rotate' instead):",
     suggestions.command("key new"),
   );
 }

@@ -165,7 +165,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A step of a key rotation has reached only some nodes.
+          summary: A step of a cluster key rotation has reached only some nodes.
           description: A node may still accept the previous key. 'raft status -v' has the remedy.
 
       - alert: RaftKeyFileRejected

@@ -192,7 +192,7 @@ const tlsReport = struct({
   dateRejection: nullable(choice("expired", "premature")),
   /** The end of the log whose revocations the port enforces. Undefined until it has a list. */
   revocationsAt: optional(logPoint),
-  /** During a key rotation, the names of recent clients with a certificate of the old key. */
+  /** During a rotation, the names of recent clients with a certificate of the old cluster key. */
   previousKeyClients: optional(list(messageText, MAX_NAMED_CLIENTS)),
 });
 /** The part of a service's report that describes its TLS port. */
@@ -219,7 +219,7 @@ export const serviceStatusFields = {
   access: nullable(choice("certificate", "token", "local", "insecure")),
   /**
    * True if a "local" port looks up the user of each client, and applies base/access.ts. Otherwise,
-   * it serves every user of its machine, even if the cluster has a key.
+   * it serves every user of its machine, even if the cluster has a cluster key.
    */
   checksUsers: optional(bool),
   /** Null unless the service has a port with TLS. */
@@ -264,17 +264,17 @@ export const storeRequestStats = struct({
 export type StoreRequestStats = ValueOf<typeof storeRequestStats>;
 
 const keyReport = struct({
-  /** The fingerprint of the node's newest key. */
+  /** The fingerprint of the node's newest cluster key. */
   current: messageText,
-  /** The fingerprint of the key that the node also accepts during a rotation, or null. */
+  /** The fingerprint of the cluster key that the node also accepts during a rotation, or null. */
   previous: nullable(messageText),
   /** The key file that the node watches, which may not exist yet. Null inside a program. */
   file: nullable(messageText),
   /** True if the node does not use the present content of that file. */
   isFileRejected: bool,
-  /** The IP addresses of the clients that have recently used the previous key. */
+  /** The IP addresses of the clients that have recently used the previous cluster key. */
   previousKeyHosts: list(messageText, MAX_NAMED_CLIENTS),
-  /** The nodes of this cluster whose beacons show a key that this node does not accept. */
+  /** The nodes of this cluster whose beacons show a cluster key that this node does not accept. */
   otherKeys: optional(
     list(struct({ id: nodeId, fingerprint: messageText, hasLeader: bool }), MAX_MEMBERS),
   ),
@@ -290,7 +290,7 @@ export type KeyReport = ValueOf<typeof keyReport>;
  */
 export const nodeReport = struct({
   cluster: messageText,
-  /** The value is "key" if the cluster has a secret key, and "none" if it is unauthenticated. */
+  /** The value is "key" if the cluster has a cluster key, and "none" if it is unauthenticated. */
   auth: choice("none", "key"),
   clusterId: nullable(id16),
   /** The wall-clock time at which this node learned that the cluster was bootstrapped. */

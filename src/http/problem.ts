@@ -216,6 +216,6 @@ function formatCause(error: RaftError): string {
     asParagraph(error.summary),
     diagnosis ?? false,
     lacksKey &&
-      "A node of that name requires a key that this gateway lacks. Give the gateway a client key.",
+      "A node of that name uses a cluster key that this gateway lacks. Give the gateway a client key.",
   ).replace(/\s*\n\s*/g, " ");
 }

@@ -42,9 +42,9 @@ export type NodeEvent =
       readonly address: Address;
       /** The machine's other IP addresses, if the node cannot tell yet which one its peers use. */
       readonly otherHosts?: readonly string[];
-      /** "key" if the cluster has a key, or "none" if it runs without authentication. */
+      /** "key" if the cluster has a cluster key, or "none" if it runs without authentication. */
       readonly auth: "none" | "key";
-      /** True if the node serves its data to every machine, provided that it has no key. */
+      /** True if the node serves its data to every machine, provided that it has no cluster key. */
       readonly isInsecure?: boolean;
       /** True if the node is part of a demo that refuses other users. */
       readonly isPrivate?: boolean;

@@ -6,7 +6,7 @@ import * as keyFiles from "../network/transport/key-file.ts";
 import * as keys from "../network/transport/key.ts";
 
 /**
- * Generates a random secret key, which gives full access to the cluster called `cluster`.
+ * Generates a random cluster key, which gives full access to the cluster called `cluster`.
  *
  * @param cluster - The cluster's name, with 1 to 32 letters, digits, ".", "_" or "-".
  * @throws {RaftError} `INVALID_ARGUMENT` if the name is invalid.
@@ -37,7 +37,7 @@ export function unauthenticatedKey(cluster: string): keys.ClusterKey {
 /**
  * Parses the contents of a key file.
  *
- * @returns The key, or the reason why `text` is not a valid key file.
+ * @returns The cluster key or client key, or the reason why `text` is not a valid key file.
  * @throws {RaftError} `INVALID_ARGUMENT` if `text` is not a string.
  *
  * @example
@@ -53,7 +53,7 @@ export function parseKeyFile(text: string): ReturnType<typeof keyFiles.parseKeyF
 /**
  * Returns the contents of a key file for `key`. The text is secret.
  *
- * @throws {RaftError} `INVALID_ARGUMENT` if `key` is not a key.
+ * @throws {RaftError} `INVALID_ARGUMENT` if `key` is neither a cluster key nor a client key.
  *
  * @example
  * await writeFile("raft.key", formatKeyFile(generateKey("orders")), { mode: 0o600 });

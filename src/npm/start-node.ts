@@ -32,7 +32,7 @@ import { NodeProcess, type RunningNode } from "./node-process.ts";
 export interface StartOptions {
   /** The node's ID, from 1 to 999. Each node of a cluster needs its own ID. */
   readonly id: NodeId;
-  /** The cluster's name and key. A client key is not sufficient. */
+  /** The cluster's name and cluster key. A client key is not sufficient. */
   readonly key: ClusterKey;
   /** The directory for the node's log, term, vote and identity. It is created if necessary. */
   readonly dataDir: string;

@@ -71,7 +71,7 @@ export class LocalUsers {
     const reason =
       typeof owner === "number"
         ? `the client's user (ID ${owner}) may not read the cluster's key file, or not enter a directory above it`
-        : "the cluster has a key, and the server cannot identify the client's user";
+        : "the cluster has a cluster key, and the server cannot identify the client's user";
     return `Access is denied, because ${reason}. This port serves only root, ${userHost} and the readers of that file. ${remedy}`;
   }
 

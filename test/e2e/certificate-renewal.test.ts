@@ -199,7 +199,7 @@ describe("a renewed certificate", () => {
     writeFileSync(pathOf("test.key"), unfinished.replaceAll(/^previous.*\n/gm, ""));
     expect(await issue("early")).toEqual(DEFAULT_TERMS);
     expect(await issue("shop")).toEqual(SHOP_TERMS);
-    await expectRefusal(/retired key[^]*--all-keys/, "late");
+    await expectRefusal(/retired cluster key[^]*--all-keys/, "late");
   });
 
   it("keeps the limits from a rotation that the user has abandoned", async () => {

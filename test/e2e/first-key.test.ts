@@ -32,7 +32,7 @@ describe.skipIf(noLanReason !== null)("a cluster that is getting its first key",
     await expectFailure(outsider, [...administer, ...clientKey], 8, /requires the cluster key/);
     await member.mustRun([...administer, ...clientKey]);
     for (const args of [read, administer])
-      await expectFailure(outsider, args, 8, /or use the cluster's new key/);
+      await expectFailure(outsider, args, 8, /or use the new cluster key/);
   });
 });
 
@@ -85,7 +85,7 @@ describe("a node without a key", () => {
     await fixture.bootstrap(1);
     await fixture.node(1).stop();
     const { code, stderr } = await fixture.run(["up", "--id", "1", "--key-file", "stray.key"]);
-    expect([code, stderr]).toEqual([8, expect.stringContaining("it last ran with no key")]);
+    expect([code, stderr]).toEqual([8, expect.stringContaining("it last ran with no cluster key")]);
     await fixture.up(1).ready();
   });
 });

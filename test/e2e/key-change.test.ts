@@ -138,11 +138,11 @@ describe("raft key rotate", () => {
     );
     expect(await fixture.mustRun(["status"], on(1))).not.toContain("These clients");
     await put("old");
-    await expectStatus(0, /used the previous key: the certificate "job"\./);
+    await expectStatus(0, /used the previous cluster key: the certificate "job"\./);
     await put("new");
     await expectStatus(0, /^(?![^]*These clients)[^]*key rotate --finish/);
     await fixture.mustRun(["send", "x"], on(2));
-    await expectStatus(0, /used the previous key: a client at /);
+    await expectStatus(0, /used the previous cluster key: a client at /);
   });
 
   it("tells both sides which file to replace if a node starts with an old key", async () => {
@@ -161,7 +161,7 @@ describe("raft key rotate", () => {
     writeFileSync(keyFile(3), oldKey);
     up(3);
     const expected =
-      /^(?![^]*(?:shut down|stopped| up --id))[^]*running, but (?:it has|they have) key \w{8}, and node \d has key \w{8}\.\s+Copy the key file from (?:node [12]|nodes 1 and 2), whose side has a leader, to node 3,/;
+      /^(?![^]*(?:shut down|stopped| up --id))[^]*running, but (?:it has|they have) cluster key \w{8}, and node \d has cluster key \w{8}\.\s+Copy the key file from (?:node [12]|nodes 1 and 2), whose side has a leader, to node 3,/;
     await expectStatus(6, expected);
     await expectStatus(4, expected, 3);
   });
@@ -197,7 +197,10 @@ describe("raft key rotate", () => {
     // The check must fail at once, although a node takes a moment to load its key file.
     expect((await fixture.run(["status", "--check"], on(1))).code).toBe(6);
     await expectRefusal(["--finish"], /contains no previous key/);
-    await expectStatus(6, /^(?![^]*previous key)[^]*but a node's key file is outdated/);
+    await expectStatus(
+      6,
+      /^(?![^]*previous (?:cluster )?key)[^]*but a node's key file is outdated/,
+    );
     copyTo(2);
     await expectStatus(0, /^(?![^]*rotation)[^]*Authentication: cluster key/);
     expect((await fixture.run(["send", "x", "--timeout", "1s"])).code).toBe(3);
@@ -300,7 +303,7 @@ describe("a key file from the middle of a rotation", () => {
     expect([await isPlain(1), await isPlain(2)]).toEqual([true, true]);
     await expectStatus(
       6,
-      /not finished on node 2, where clients without a key are[^]*copy \S+ of node 1 to/,
+      /not finished on node 2, where clients without a cluster key are[^]*copy \S+ of node 1 to/,
     );
 
     // A node without a key can still reach the leader. It must not join, with or without the file.
@@ -308,10 +311,10 @@ describe("a key file from the middle of a rotation", () => {
     const [port] = await freePorts(1);
     const joining = up(3, "--join-only", "--etcd", `0.0.0.0:${port}`, "--etcd-insecure");
     const add = ["members", "add", "3", "--timeout", "30s", "--key-file", keyFile(1)];
-    await expectFailure(fixture, add, 8, /missed the end .* accepts clients without a key/);
+    await expectFailure(fixture, add, 8, /missed the end .* accepts clients without a cluster key/);
     copyFileSync(keyFile(2), keyFile(3));
     await joining.waitForLine(/loaded the new cluster key/);
-    await expectFailure(fixture, add, 8, /missed the end .* accepts clients without a key/);
+    await expectFailure(fixture, add, 8, /missed the end .* accepts clients without a cluster key/);
 
     copyTo(2);
     await until("the port of node 2 requires TLS", async () => !(await isPlain(2)));

@@ -73,7 +73,7 @@ class Rotation {
   /** Starts a node with the unfinished file, returns what it accepts, and stops it. */
   async tryNode(id: number, ...flags: string[]): Promise<Outcome> {
     const node = this.fixture.up(id, "--key-file", this.pathOf("unfinished.key"), ...flags);
-    const refusal = /its key is from another, unfinished rotation/;
+    const refusal = /its cluster key is from another, unfinished rotation/;
     await node.waitForLine(new RegExp(`ready|${refusal.source}`));
     if (node.stderrLines.some((line) => refusal.test(line))) {
       expect((await node.exited).code).toBe(8);
@@ -178,7 +178,9 @@ const NODES: readonly Kind[] = [
         rotation.withoutVoter(async () => {
           const restore = ["restore", rotation.pathOf("backup"), "--id", "5", ...flags];
           const output = await rotation.fixture.mustRun(restore);
-          expect(output).toMatch(/accepts only the new key[^]*key rotate --finish[^]*To go on/);
+          expect(output).toMatch(
+            /accepts only the new cluster key[^]*key rotate --finish[^]*To go on/,
+          );
           const outcome = await rotation.tryNode(5, "--data-dir", dataDir);
           rmSync(dataDir, { recursive: true });
           return outcome;

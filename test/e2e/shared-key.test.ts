@@ -44,7 +44,9 @@ describe("a process that has a cluster's key and addresses, but another name", (
 
   it("is told to check the name and the key if it is a new node", async () => {
     const { fixture, trial } = await startRealCluster();
-    await fixture.up(4, ...trial).waitForLine(/restart node 4 with that cluster's name and key/);
+    await fixture
+      .up(4, ...trial)
+      .waitForLine(/restart node 4 with that cluster's name and cluster key/);
   });
 });
 

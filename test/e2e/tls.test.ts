@@ -156,7 +156,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
       fixture,
       ["up", "--id", "1", "--etcd", address],
       2,
-      /has no key[^]*copy its raft.key[^]*Only if no node has a key[^]*--etcd-insecure/,
+      /has no cluster key[^]*copy its raft.key[^]*Only if no node has a cluster key[^]*--etcd-insecure/,
     );
     const node = up("--etcd", address, "--etcd-insecure");
     await waitForText(node, /anyone who can reach port[^]*has loaded the store/);
@@ -272,7 +272,7 @@ describe.skipIf(skipReason !== null)("a port on the network", () => {
     await install(900, 900);
     await waitForCheck(0, (text) => !text.includes("certificate"));
     writeFileSync(paths.key, root.key);
-    await waitForCheck(0, (text) => /is not the key of[^]*keeps its previous/.test(text));
+    await waitForCheck(0, (text) => /is not the private key of[^]*keeps its previous/.test(text));
   });
 
   it("says that a token or a certificate can be bypassed until the cluster requires a key", async () => {

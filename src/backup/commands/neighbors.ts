@@ -12,7 +12,7 @@ export function formatIgnoredNeighbor({ cluster, nodes }: DiscoveredCluster): st
   return labeled(
     "warning",
     lines(
-      `ignoring the running cluster "${cluster}" at ${hosts}, because it has another key`,
+      `ignoring the running cluster "${cluster}" at ${hosts}, because it has another cluster key`,
       "If that is your own cluster, this machine lacks its current key. In that case, do not start a second one.",
     ),
   );

@@ -22,7 +22,7 @@ import { printableLines } from "../../base/text.ts";
 export const clustersCommand = defineRaftCommand({
   name: "clusters",
   overview: [
-    "The list includes other people's clusters. If several have your cluster's name and key, the command compares them, and says how to remove all but one.",
+    "The list includes other people's clusters. If several have the same name and cluster key as yours, the command compares them, and says how to remove all but one.",
   ],
   positionals: { usage: "", min: 0, max: 0 },
   args: {
@@ -141,7 +141,7 @@ async function findConflicts(
 function formatAccess({ version, keyDiffers, auth }: DiscoveredCluster): string {
   if (version !== "same") return `incompatible (${version})`;
   if (auth === "none") return "no authentication";
-  return keyDiffers ? "different cluster key" : "key required";
+  return keyDiffers ? "different cluster key" : "cluster key required";
 }
 
 const COLUMNS: readonly Column<DiscoveredCluster>[] = [

@@ -47,7 +47,7 @@ export const membersCommand = defineRaftCommand({
     "`members promote ID` turns a learner into a voter.",
     "`members remove ID` removes a node from the cluster. It does not stop the node or delete its data.",
     "`members replace ID` lets a node rejoin after its data directory was lost, wiped or moved. First start the node with its old ID.",
-    "Under the default cluster name, without a key or --peers, `members add` and `members replace` ask first if the node runs under an account that no known member has.",
+    "Under the default cluster name, without a cluster key or --peers, `members add` and `members replace` ask first if the node runs under an account that no known member has.",
     "If you interrupt the command while a node catches up, the node still joins. To resume waiting, run the command again.",
   ],
   positionals: {

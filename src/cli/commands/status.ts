@@ -72,7 +72,7 @@ export const statusCommand = defineRaftCommand({
       ["warnings", "Problems in spite of which the service serves its clients"],
       [
         "access",
-        "Who can use the etcd or HTTP port: clients with a certificate or the token, local users (with a key, only root, the node's user and readers of the key file, unless problems says that every user can), or anyone (insecure, for --etcd-insecure)",
+        "Who can use the etcd or HTTP port: clients with a certificate or the token, local users (with a cluster key, only root, the node's user and readers of the key file, unless problems says that every user can), or anyone (insecure, for --etcd-insecure)",
       ],
       [
         "certificates",

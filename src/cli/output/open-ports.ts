@@ -44,7 +44,7 @@ export function diagnoseOpenPorts(reports: readonly NodeReport[]): readonly Diag
     add(
       ({ access }) => access === "certificate" || access === "token",
       (ports) =>
-        `clients without a cluster key can bypass the authentication of ${ports} with raft's own commands\nTo require a key, follow 'raft help security rotate-the-cluster-key' to its end.`,
+        `clients without a cluster key can bypass the authentication of ${ports} with raft's own commands\nTo require a cluster key, follow 'raft help security rotate-the-cluster-key' to its end.`,
     );
   else
     add(

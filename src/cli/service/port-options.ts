@@ -111,7 +111,7 @@ export function checkCredentials(
   const lines = [
     key.node === null
       ? `${failure}, because ${suggestions.keyFile} is a client key\nOnly the key file of the nodes can issue certificates. Give it with --key-file FILE.\nTo use your own certificates, add --tls-cert FILE --tls-key FILE --tls-ca FILE.`
-      : `${failure}, because this machine has no key from which to issue certificates\n${formatMissingKeyAdvice(suggestions)}`,
+      : `${failure}, because this machine has no cluster key from which to issue certificates\n${formatMissingKeyAdvice(suggestions)}`,
   ];
   if (port.name === "etcd")
     lines.push("To let anyone on the network read and write all keys, add --etcd-insecure.");
@@ -121,8 +121,8 @@ export function checkCredentials(
 function explainKeylessTls(suggestions: ClusterTarget["suggestions"]): string {
   return [
     "cannot use --tls-cert without a cluster key, because the port would demand certificates while users without one could reach the data with raft's own commands",
-    "If the other nodes have a key, copy their raft.key to this machine, or add --key-file FILE.",
-    advice("If the cluster is new, create a key:", suggestions.command("key new")),
+    "If the other nodes have a cluster key, copy their raft.key to this machine, or add --key-file FILE.",
+    advice("If the cluster is new, create a cluster key:", suggestions.command("key new")),
     advice(
       `If it already runs without one, follow 'raft help security rotate-the-cluster-key', which needs no downtime and starts with:`,
       suggestions.command("key rotate"),

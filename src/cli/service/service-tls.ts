@@ -59,7 +59,7 @@ export function tlsRequiredWarning({
   suggestions,
 }: Pick<ClusterTarget, "suggestions">): LogMessage {
   const message = withCertificateAdvice(
-    "--etcd-insecure no longer applies, because the cluster now has a key\nRemove that option, because it can open the port again at the next start.\nThe etcd port requires mutual TLS.",
+    "--etcd-insecure no longer applies, because the cluster now has a cluster key\nRemove that option, because it can open the port again at the next start.\nThe etcd port requires mutual TLS.",
     suggestions,
   );
   return { event: "tls.required", message };

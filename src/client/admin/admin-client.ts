@@ -307,8 +307,8 @@ export class AdminClient {
    * @returns The configuration that includes the node.
    * @throws {RaftError} `JOIN_INCOMPLETE` if the node is not a voter when the call ends,
    *   `MEMBER_EXISTS` if a member with other data has the same ID, `REJECTED` if the leader cannot
-   *   add the node or the node accepts a key that a member has dropped, or `OUTCOME_UNKNOWN` if the
-   *   change was not committed in time.
+   *   add the node or the node accepts a cluster key that a member has dropped, or
+   *   `OUTCOME_UNKNOWN` if the change was not committed in time.
    *
    * @example
    * await client.addMember(4, { onProgress: ({ entries }) => console.log(entries) });

@@ -69,7 +69,7 @@ export function diagnoseLaggingPorts({ reports }: Membership): readonly Diagnost
   return reports.flatMap(({ id, keys, services = [] }) =>
     services.flatMap(({ kind, tls }): Diagnostic | [] => {
       if (keys?.previous !== null || tls?.previousKeyClients === undefined) return [];
-      const text = `its ${kind === "store" ? "etcd" : "HTTP"} port may still accept the certificates of the previous key\nThis normally ends within a few seconds. If it does not, restart the node.`;
+      const text = `its ${kind === "store" ? "etcd" : "HTTP"} port may still accept the certificates of the previous cluster key\nThis normally ends within a few seconds. If it does not, restart the node.`;
       return { type: "node warning", id, text };
     }),
   );

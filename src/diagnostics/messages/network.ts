@@ -337,7 +337,7 @@ function formatProgramKeyMismatch(
   switch (cause) {
     case "no local key":
       return lines(
-        `${node} requires a key for "${cluster}", but this program has none`,
+        `${node} requires a cluster key or client key for "${cluster}", but this program has none`,
         clientKeyAdvice,
       );
     case "client key rejected":
@@ -351,10 +351,10 @@ function formatProgramKeyMismatch(
       );
     case "no remote key":
       return lines(
-        `${node} runs cluster "${cluster}" with no authentication, but this program uses a key`,
+        `${node} runs cluster "${cluster}" with no authentication, but this program uses a cluster key`,
         "If that node is yours, give it the cluster key, and start it again.",
         keys?.leader !== "local" &&
-          `Only if the cluster should have no key, connect with the option key: unauthenticatedKey("${cluster}"), and without keyFile. The client then ignores RAFT_PEERS, so list any peers in the option peers.`,
+          `Only if the cluster should have no cluster key, connect with the option key: unauthenticatedKey("${cluster}"), and without keyFile. The client then ignores RAFT_PEERS, so list any peers in the option peers.`,
       );
   }
 }

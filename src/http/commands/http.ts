@@ -231,7 +231,7 @@ function createReplacementLogger(cluster: string, log: Logger, clock: Clock): ()
 }
 
 function formatBypassWarning(credential: "certificate" | "token"): string {
-  return `the HTTP port requires a ${credential}, but raft's own commands can read and write the log without one, because the cluster accepts clients without a key\nTo require a key, follow 'raft help security rotate-the-cluster-key' to its end.`;
+  return `the HTTP port requires a ${credential}, but raft's own commands can read and write the log without one, because the cluster accepts clients without a cluster key\nTo require one, follow 'raft help security rotate-the-cluster-key' to its end.`;
 }
 
 /** Returns a warning if other users of this machine can access the log, and otherwise null. */

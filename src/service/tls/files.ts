@@ -98,7 +98,11 @@ function validate(files: Credentials, paths: CredentialPaths): void {
         "the server's own certificate is not the first in the file",
         "Move it before the certificates of its CAs.",
       );
-    throw fileError(paths, "key", `it is not the key of the first certificate in ${paths.cert}`);
+    throw fileError(
+      paths,
+      "key",
+      `it is not the private key of the first certificate in ${paths.cert}`,
+    );
   }
   checkRuntimeAccepts(files, paths);
 }
@@ -113,7 +117,7 @@ function checkKeyTypes(
     try {
       void certificate.publicKey;
     } catch {
-      const reason = `the type of the key in ${quoteName(certificate.subject)} is not supported`;
+      const reason = `the type of the public key in ${quoteName(certificate.subject)} is not supported`;
       throw fileError(paths, part, reason, `Use only certificates with keys of type ${KEY_TYPES}.`);
     }
   }

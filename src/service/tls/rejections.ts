@@ -15,16 +15,16 @@ const EXPLANATIONS = {
   plaintext: "it sent plain text to a TLS port\nUse an https:// URL and a client certificate.",
   protocol:
     "it offers no protocol version, cipher or algorithm that this server can use\nThe client needs TLS 1.2 or 1.3, and HTTP/1.1 or HTTP/2. Update it, or remove its limits on ciphers.",
-  missing: `it sent no client certificate\nA client may also send none if its certificate is from a CA that this server does not trust, or if the type of its key is not ${KEY_TYPES}.`,
+  missing: `it sent no client certificate\nA client may also send none if its certificate is from a CA that this server does not trust, or if the type of its private key is not ${KEY_TYPES}.`,
   expired:
     "%s has expired according to this machine's clock\nReplace that certificate, or correct the clock.",
   premature: "%s is not valid yet\nCheck this machine's clock and that of the issuer.",
   foreign:
     "%s is not from a CA that this server trusts\nIf it is from an intermediate CA, append that CA's certificate to the client's certificate file. That CA needs the key usage keyCertSign.",
   forged:
-    "the signature of %s does not match the key of the CA that it names\nIf that CA was created again with a new key, issue the certificate again. Otherwise it is forged or corrupt.",
+    "the signature of %s does not match the public key of the CA that it names\nIf that CA was created again with a new private key, issue the certificate again. Otherwise it is forged or corrupt.",
   "wrong key":
-    "it has signed the handshake with a key that does not belong to %s\nGive the client the key file of that certificate.",
+    "it has signed the handshake with a private key that does not belong to %s\nGive the client the private key of that certificate.",
   "key usage":
     "the key usage of %s lacks digitalSignature\nIssue it again with keyUsage=digitalSignature,keyEncipherment. Kubernetes' openssl recipe leaves that usage out, and etcd does not check it.",
   purpose:
@@ -43,7 +43,7 @@ const EXPLANATIONS = {
     "%s does not meet the name constraints of one of its CAs\nIssue it again with a subject and alternative names that the CA permits.",
   extension:
     "%s, or one of its CAs, has a critical extension that this server does not support\nFind it with 'openssl x509 -text', and issue that certificate again without marking the extension as critical.",
-  "key type": `the type of the key in %s is not supported\nCreate a key of type ${KEY_TYPES}, and a certificate for it.`,
+  "key type": `the type of the public key in %s is not supported\nCreate a private key of type ${KEY_TYPES}, and a certificate for it.`,
   "signature type": `this server cannot verify the type of signature that %s has\nSign it again with SHA-256, SHA-384 or SHA-512, and with a CA's key of type ${KEY_TYPES}. With RSA-PSS padding, the salt must be as long as the hash.`,
   aborted:
     "the client ended the handshake\nIt may not trust this server's CA, as after a key rotation, may use a host name that is not in the server's certificate, or may have found a defect in that certificate. The client's own error message has the cause.",

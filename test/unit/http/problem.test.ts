@@ -31,7 +31,9 @@ describe("toProblem (converts an error to an HTTP response)", () => {
     const details = stub<UnreachableDetails>({ diagnostics, discovered: [] });
     expect(
       toProblem(new RaftError("UNREACHABLE", "no node responded", { details })).message,
-    ).toMatch(/^No node responded\. .* requires a key that this gateway lacks\. .* a client key/);
+    ).toMatch(
+      /^No node responded\. .* uses a cluster key that this gateway lacks\. .* a client key/,
+    );
   });
 
   it.each([

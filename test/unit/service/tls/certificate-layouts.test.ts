@@ -25,8 +25,9 @@ const PURPOSE = /: the extended key usage of its certificate "CN=holder" lacks c
 const EXTENSION = /"CN=holder", or one of its CAs, has a critical extension/;
 const CONSTRAINT = /"CN=holder" does not meet the name constraints/;
 const SIGNATURE = /cannot verify the type of signature that its certificate "CN=holder" has/;
-const KEY_TYPE = /type of (its key is not RSA|the key in its certificate is not supported)/;
-const CA_KEY_TYPE = /--tls-ca .* type of the key in "CN=ca 0" is not supported/;
+const KEY_TYPE =
+  /type of (its private key is not RSA|the public key in its certificate is not supported)/;
+const CA_KEY_TYPE = /--tls-ca .* type of the public key in "CN=ca 0" is not supported/;
 const aboutCa = (depth: number, defect: string) =>
   RegExp(`the CA "CN=ca ${depth}" above its certificate "CN=holder" ${defect}`);
 
@@ -59,7 +60,8 @@ const CLIENT_FAILURES: Partial<Record<LayoutName, RegExp>> = {
   "a constraint on the subject": CONSTRAINT,
   "a renewed root with another serial number": /authority key identifier of .*"CN=holder"/,
   "the subject of its CA": /"CN=ca 0" has the same subject as its CA/,
-  "a root that was created again": /signature of .*"CN=holder" does not match the key of the CA/,
+  "a root that was created again":
+    /signature of .*"CN=holder" does not match the public key of the CA/,
   "an RSA-PSS key": KEY_TYPE,
   "a secp256k1 key": KEY_TYPE,
   "an Ed448 key": KEY_TYPE,
@@ -78,9 +80,9 @@ const SERVER_FAILURES: Partial<Record<LayoutName, RegExp>> = {
   "an EC key for key agreement": /lacks digitalSignature/,
   "self-signed, only for certificates": /lacks digitalSignature/,
   "an intermediate before the holder": /is not the first in the file\nMove it/,
-  "an RSA-PSS key": /type of the key in "CN=holder" is not supported\n.*P-256/,
-  "a secp256k1 key": /type of the key/,
-  "an Ed448 key": /type of the key/,
+  "an RSA-PSS key": /type of the public key in "CN=holder" is not supported\n.*P-256/,
+  "a secp256k1 key": /type of the public key/,
+  "an Ed448 key": /type of the public key/,
 };
 
 describe.skipIf(skipReason !== null)("a TLS port", () => {

@@ -478,7 +478,7 @@ describe("TlsTerminator", () => {
       [{ ca: first.ca + second.ca.slice(0, 200) }, /--tls-ca .* not valid/],
       [{ cert: "# none" }, /--tls-cert .* not valid/],
       [{ ca: `# ${first.ca}` }, /--tls-ca .* not valid/],
-      [{ key: second.key }, /is not the key of/],
+      [{ key: second.key }, /is not the private key of/],
       // The runtime cannot parse every revocation list, which must not end the process.
       [{ ca: "-----BEGIN X509 CRL-----\nAAAA\n-----END X509 CRL-----\n" }, /--tls-ca .* not valid/],
       [await certify("old", { days: [-9, -1], hosts: [] }), /expired at/],
