@@ -34,7 +34,7 @@ function markedCellsOf(page: Page): Promise<string[]> {
   return page.locator(".cell-mark").evaluateAll((marks) =>
     marks.map((mark) => {
       const cell = `${mark.closest("tr").dataset.log}:${mark.closest("td").dataset.index}`;
-      return mark.dataset.isWrong === "true" ? `${cell}!` : cell;
+      return mark.ariaLabel.startsWith("violation:") ? `${cell}!` : cell;
     }),
   );
 }
