@@ -3,7 +3,7 @@
  * back. Set RAFT_TEST_EARLIER_RELEASE to the path of that release's executable.
  */
 import { X509Certificate } from "node:crypto";
-import { copyFileSync, readFileSync } from "node:fs";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { describe, expect, it } from "vitest";
 import type { RaftClient } from "../../src/index.ts";
@@ -26,6 +26,11 @@ if (earlierExecutable === "")
 
 const DAY_MS = 86_400_000;
 const IDS = [1, 2, 3];
+/** The release that writes a file, and the one that reads it. */
+const DIRECTIONS = [
+  ["earlier", "current"],
+  ["current", "earlier"],
+] as const;
 /** The number of entries, and of keys, that each replaced node must commit as the leader. */
 const WRITES_PER_STEP = 20;
 
@@ -148,10 +153,24 @@ describe.skipIf(earlierExecutable === "")("a cluster of an earlier release", () 
     expect(await earlier.mustRun(["log", "--raw", ...withKey(1)])).toBe("during\n");
   });
 
-  it.each([
-    ["earlier", "current"],
-    ["current", "earlier"],
-  ] as const)(
+  it.each(DIRECTIONS)("has an export of the %s release that the %s one syncs", async (from, to) => {
+    const releases = createReleases();
+    await releases[to].bootstrap(1);
+    const { kv } = await releases[to].client({ timeoutMs: 30_000 });
+    const values = { "app/empty": "", "app/raw": Uint8Array.of(0, 0xff), "app/text": "é\n\\n" };
+    for (const [key, value] of Object.entries(values)) await kv.put(key, value);
+    const exported = await releases[to].mustRun(["kv", "export", "app/"]);
+    const file = join(releases[from].directory, "app.json");
+    writeFileSync(file, await releases[from].mustRun(["kv", "export", "app/"]));
+
+    await kv.delete({ prefix: "app/" });
+    await kv.put("app/extra", "to be deleted");
+    await releases[to].mustRun(["kv", "import", file, "--sync", "app/", "--yes"]);
+    expect(await releases[to].mustRun(["kv", "export", "app/"])).toBe(exported);
+    expect(JSON.parse(exported).keys).toHaveLength(3);
+  });
+
+  it.each(DIRECTIONS)(
     "has a key, certificates and a backup of the %s release that the %s one uses",
     async (fromName, toName) => {
       const { [fromName]: from, [toName]: to } = createReleases();
