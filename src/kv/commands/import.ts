@@ -19,7 +19,7 @@ export const importSubcommand: KvSubcommand<ImportArguments> = {
   notes: [
     "`kv import FILE` writes the keys from the output of `kv export`, `kv list --json`, `consul kv export` or `etcdctl get -w json`, of up to 100 MB, and leaves all other keys. If FILE is -, it reads standard input. See `raft help kv keys-as-text`.",
     "`kv import FILE --sync PREFIX` prints the difference between the prefix and the list, and writes only that. It deletes the prefix's other keys, after confirmation, except for those that an export leaves out. Up to 128 changes are atomic. Exit code 0 means that the prefix equaled the list at one revision.",
-    "PREFIX must not end with a letter or a digit, unless the field `prefix` of the list equals it. If all keys of the list start with that field, --sync refuses to delete a key outside it, except with --all-keys.",
+    "PREFIX must not end with a letter or a digit, unless the field `prefix` of the list equals it. If all keys of the list start with that field, --sync refuses to delete a key outside it, unless PREFIX is empty or / and you add --all-keys.",
     "The difference has values only with --show-values, with --json, or on a terminal if the variable CI is unset or empty. Otherwise it has one line per key, with + to create, ~ to update or - to delete it.",
     "Without --sync, FILE can also come from `etcdctl snapshot save`. Then the store must have no keys, and the command needs the cluster key. See `raft help etcd move-from-etcd`.",
   ],
