@@ -19,11 +19,11 @@ export function findExecutable(): string {
   const found = findPackage(name);
   if (found?.version === version) return join(found.directory, executableNameOf(target));
   const install =
-    `if ${SERVER_PACKAGE} came from a registry, run:\n    npm install --save-optional ${name}@${version}\n` +
-    `If it came from a release's files, install the one for this machine:\n    npm install ./${name}-${version}.tgz`;
+    `install it from the registry, if you got ${SERVER_PACKAGE} there:\n    npm install --save-optional ${name}@${version}\n` +
+    `If you use a release's files instead, install the one for this machine:\n    npm install ./${name}-${version}.tgz`;
   throw unavailable(
     found === null
-      ? `the package ${name} is not installed\nIt has the executable that ${SERVER_PACKAGE} runs. Do not use --omit=optional, copy node_modules from another platform, or bundle ${SERVER_PACKAGE}. Instead, ${install}`
+      ? `the package ${name} is not installed\nIt has the executable that ${SERVER_PACKAGE} runs. Do not use --omit=optional, copy node_modules from another platform, or bundle ${SERVER_PACKAGE}. To add the package, ${install}`
       : `${name} has version ${found.version}, but ${SERVER_PACKAGE} has version ${version}\nIf you have just upgraded both, restart this program. Otherwise, ${install}`,
   );
 }

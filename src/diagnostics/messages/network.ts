@@ -351,7 +351,7 @@ function formatProgramKeyMismatch(
       );
     case "no remote key":
       return lines(
-        `${node} runs cluster "${cluster}" with no authentication, but this program uses a cluster key`,
+        `${node} runs cluster "${cluster}" with no authentication, but this program has a cluster key or client key`,
         "If that node is yours, give it the cluster key, and start it again.",
         keys?.leader !== "local" &&
           `Only if the cluster should have no cluster key, connect with the option key: unauthenticatedKey("${cluster}"), and without keyFile. The client then ignores RAFT_PEERS, so list any peers in the option peers.`,
