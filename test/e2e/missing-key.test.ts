@@ -2,6 +2,7 @@
 import { copyFileSync, cpSync, mkdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { freePorts } from "../bench/free-ports.ts";
 import { expectFailure } from "../support/e2e/assertions.ts";
 import { waitForText, type ProcessFixture, createFixture } from "../support/e2e/cluster-fixture.ts";
 
@@ -37,7 +38,11 @@ describe("a node that was started without the cluster's key file", () => {
   it("warns that the other nodes require a key", async () => {
     const keyed = await createMachineWithKey();
     const keyless = createMachine(keyed);
-    const [first, third] = [keyed.up(1, "--voters", "1,3"), keyless.up(3, "--voters", "1,3")];
+    // The nodes of other tests query the default ports that they remember. The warning names only
+    // one node, which could then be theirs.
+    const ports = (await freePorts(2)).map(String);
+    const first = keyed.up(1, "--voters", "1,3", "--port", ports[0]!);
+    const third = keyless.up(3, "--voters", "1,3", "--port", ports[1]!);
     await waitForText(
       first,
       /node 3 at .* uses "raft"[^]*it lacks the key file.* Copy .* restart node 3\./,
@@ -46,7 +51,6 @@ describe("a node that was started without the cluster's key file", () => {
       third,
       /uses "prod"[^]*node 3 lacks the key file.* Copy raft\.key .* restart node 3\./,
     );
-    // A node of another test may be listed too, because it queries the ports that it remembers.
     const output = [...first.lines, ...third.lines].join("\n");
     expect(output).not.toMatch(/ up --id \d --cluster (prod|raft)\b/);
 
